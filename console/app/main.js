@@ -1,7 +1,7 @@
 // The frame around all pages: where one can go, who leads, what just happened.
 import { signal } from '@preact/signals'
 import { render } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Card, Empty, Heading, Icon } from '../parts/basics.js'
 import { lacks, lacksAll } from '../parts/button.js'
 import { Notes, Questions, say } from '../parts/notes.js'
@@ -31,6 +31,8 @@ const PAGES = [
 const OVERVIEW = /** @type {typeof PAGES[0]} */ (['/', () => import('../pages/overview.js')])
 const MENU = /** @type {const} */ (['overview', 'jobs', 'groups', 'tasktrackers', 'logs', 'monitor', 'feedback', 'alarms', 'audit', 'access', 'cluster'])
 
+const urlOf = (/** @type {string} */ name) => (name === 'overview' ? '/' : name === 'new' ? '/jobs/new' : `/${name}`)
+
 /** What these tell is the whole cluster's. */
 const OF_ALL = new Set(['alarms', 'audit', 'access', 'cluster'])
 /** Why the reader may not see a page; empty if he may. @param {string} name */
@@ -49,6 +51,8 @@ const dress = (/** @type {string} */ choice) => {
 dress(theme.value)
 
 const menuOpen = signal(false)
+/** How often the palette was asked for: each time it is a new one. */
+const palettes = signal(0)
 /** How far an act on many jobs is; no page waits for this. @type {import('@preact/signals').Signal<() => any>} */
 const progress = signal(() => null)
 
@@ -112,18 +116,66 @@ function Weather() {
   </div>`
 }
 
+/** Where to look for the id of a job, a run or a task. @param {string} text */
+function sought(text) {
+  const id = text.match(/^(\d+\.\d+)(\/\d+)?$/)
+  return id ? `/jobs/${id[1]}${id[2] ? `?open=${encodeURIComponent(text)}` : ''}` : text ? `/jobs?task=${encodeURIComponent(text)}` : '/jobs'
+}
+
 function Search() {
   /** @param {SubmitEvent} event */
   const submit = (event) => {
     event.preventDefault()
     const field = /** @type {HTMLInputElement} */ (/** @type {HTMLFormElement} */ (event.target).elements.namedItem('search'))
-    const text = field.value.trim()
-    const id = text.match(/^(\d+\.\d+)(\/\d+)?$/)
-    go(id ? `/jobs/${id[1]}${id[2] ? `?open=${encodeURIComponent(text)}` : ''}` : text ? `/jobs?task=${encodeURIComponent(text)}` : '/jobs')
+    go(sought(field.value.trim()))
     field.blur()
   }
   return html`<form role="search" onSubmit=${submit}><${Icon} name="search" />
     <input name="search" type="search" placeholder=${t('search')} aria-label=${t('search')} autocomplete="off" spellcheck=${false} /><kbd>/</kbd></form>`
+}
+
+/** The pages that have this text in their name or their address, and then the search for it. @param {string} text */
+function places(text) {
+  const pages = /** @type {const} */ ([...MENU, 'new']).map((name) => ({ url: urlOf(name), icon: name === 'new' ? 'plus' : name, label: t(`menu.${name}`) }))
+  const named = pages.filter(({ url, label }) => [label, url].some((one) => one.toLowerCase().includes(text.toLowerCase())))
+  return text ? [...named, { url: sought(text), icon: 'search', label: t('palette.find', { text }) }] : named
+}
+
+/** Every page and every job in a few keys. The focus stays in the field; the arrows choose below it. */
+function Palette() {
+  const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null))
+  const [closed, close] = useState(false)
+  const [{ text, at }, set] = useState({ text: '', at: 0 })
+  // Before the next key comes, which would be a shortcut otherwise.
+  useLayoutEffect(() => dialog.current?.showModal(), [])
+  useEffect(() => {
+    dialog.current?.querySelector('[aria-selected=true]')?.scrollIntoView({ block: 'nearest' })
+  }, [at])
+  if (closed) return null
+  const offered = places(text.trim())
+  /** @param {Event} event @param {string} url */
+  const choose = (event, url) => {
+    event.preventDefault()
+    dialog.current?.close()
+    go(url)
+  }
+  /** @param {KeyboardEvent} event */
+  const move = (event) => {
+    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key]
+    // Who types Chinese chooses among characters with the same keys.
+    if (!step || event.isComposing) return
+    event.preventDefault()
+    set({ text, at: (at + step + offered.length) % offered.length })
+  }
+  return html`<dialog ref=${dialog} class="palette" closedby="any" aria-label=${t('palette')} onClose=${() => close(true)}>
+    <form onSubmit=${(/** @type {Event} */ e) => choose(e, offered[at].url)}>
+      <input role="combobox" aria-label=${t('palette.hint')} placeholder=${t('palette.hint')} aria-expanded="true" aria-autocomplete="list" aria-controls="places" aria-activedescendant=${`place-${at}`}
+        autocomplete="off" spellcheck=${false} onInput=${(/** @type {any} */ e) => set({ text: e.target.value, at: 0 })} onKeyDown=${move} />
+      <ul id="places" role="listbox" aria-label=${t('palette')}>${offered.map(
+        ({ url, icon, label }, index) => html`<li id=${`place-${index}`} role="option" aria-selected=${index === at ? 'true' : 'false'} onClick=${(/** @type {Event} */ e) => choose(e, url)}><${Icon} name=${icon} />${label}</li>`,
+      )}</ul>
+    </form>
+  </dialog>`
 }
 
 function Leader() {
@@ -139,7 +191,7 @@ function Menu() {
     <nav aria-label=${t('menu')}>
       <a class="button main" href="/jobs/new" aria-current=${current === '/jobs/new' ? 'page' : undefined}><${Icon} name="plus" />${t('menu.new')}</a>
       ${MENU.map((name) => {
-        const url = name === 'overview' ? '/' : `/${name}`
+        const url = urlOf(name)
         const why = shut(name) || undefined
         return html`<a href=${url} aria-current=${current === url ? 'page' : undefined} aria-disabled=${why && 'true'} aria-description=${why} title=${why}><${Icon} name=${name} />${t(`menu.${name}`)}</a>`
       })}
@@ -170,14 +222,16 @@ const App = () => html`
     <${progress.value} />
     <${stranger.value ? Login : Page} />
   </div>
-  <${Notes} /><${Questions} />`
+  <${Notes} /><${Questions} />
+  ${palettes.value > 0 && html`<${Palette} key=${palettes.value} />`}`
 
 document.addEventListener('keydown', (event) => {
   const typing = event.target instanceof HTMLElement && event.target.matches('input, select, textarea, dialog *')
   const field = /** @type {HTMLInputElement | null} */ (document.querySelector('[role=search] input'))
   if (event.key === 'k' && (event.metaKey || event.ctrlKey)) {
     event.preventDefault()
-    return field?.select()
+    // A question is answered first.
+    if (!document.querySelector('dialog[open]')) palettes.value += 1
   }
   if (typing || event.metaKey || event.ctrlKey || event.altKey) return
   if (event.key === '/') {

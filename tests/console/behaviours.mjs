@@ -1,6 +1,6 @@
 // What holds on every page: whoever knows one page knows them all.
 import assert from 'node:assert/strict'
-import { story, submit } from './reader.mjs'
+import { faultsOf, shared, story, submit, visit } from './reader.mjs'
 import { until } from './until.mjs'
 
 story('an address holds the whole view, through a reload, back and forward', async ({ page, click }) => {
@@ -98,6 +98,78 @@ story('the keyboard alone suffices to submit a job, find it and stop it', async 
   await keyboard.press('Enter')
   await page.locator('.heading .state.failed, .heading .state.dead, .heading .state.cancelled').waitFor()
   assert.equal(clicks, 0)
+})
+
+story('the palette goes to a page, a task and a job, and ? tells its key', async ({ page, sees }, call) => {
+  const { keyboard } = page
+  const { id, task } = await submit(call, 'sought', { trigger_delay: '1h' })
+  const palette = page.getByRole('dialog', { name: 'Go to' })
+  const type = async (text) => {
+    await keyboard.press('Control+k')
+    await keyboard.type(text)
+  }
+  await type('JOB')
+  assert.deepEqual(await palette.getByRole('option').allInnerTexts(), ['Jobs', 'Job log', 'New job', 'Find JOB'])
+  for (const key of ['ArrowUp', 'ArrowDown', 'ArrowDown']) await keyboard.press(key)
+  assert.equal(await palette.getByRole('option', { selected: true }).innerText(), 'Job log')
+  assert.deepEqual(await faultsOf(page), [])
+  await keyboard.press('Enter')
+  await page.locator('h1:focus', { hasText: 'Job log' }).waitFor()
+  await type(task)
+  await keyboard.press('Enter')
+  await page.locator('a.row', { hasText: task }).waitFor()
+  await type(id)
+  await keyboard.press('Enter')
+  await page.getByRole('heading', { name: task, level: 1 }).waitFor()
+  await type('alarms')
+  await keyboard.press('Escape')
+  await page.locator('dialog').waitFor({ state: 'detached' })
+  assert.equal(new URL(page.url()).pathname, `/jobs/${id}`)
+  await keyboard.press('?')
+  await sees('Ctrl-K or ⌘K go to', page.getByRole('status'))
+}, { at: '/groups' })
+
+story('the palette knows a page by its Chinese name and by its address', async ({ page }) => {
+  const palette = page.getByRole('dialog', { name: '跳转' })
+  await page.keyboard.press('Meta+k')
+  for (const text of ['告警', 'alarm']) {
+    await palette.getByRole('combobox').fill(text)
+    assert.deepEqual(await palette.getByRole('option').allInnerTexts(), ['告警', `查找 ${text}`])
+  }
+  await palette.getByRole('option').first().click()
+  await page.getByRole('heading', { name: '告警', level: 1 }).waitFor()
+}, { at: '/groups', locale: 'zh-CN' })
+
+visit('a hidden tab asks nothing and holds no stream, until it is looked at again', shared, async ({ page }) => {
+  await page.clock.install()
+  // Counted within the page, where no call is still on its way to being told. A browser without a screen hides no tab by itself.
+  await page.addInitScript(() => {
+    const [ask, streams] = [fetch, []]
+    let calls = 0
+    window.fetch = (...words) => (calls++, ask(...words))
+    window.EventSource = class extends EventSource {
+      constructor(url) {
+        super(url)
+        streams.push(this)
+      }
+    }
+    window.asking = () => ({ calls, streams: streams.filter((one) => one.readyState !== EventSource.CLOSED).length })
+    window.hide = (value) => {
+      Object.defineProperty(document, 'hidden', { value, configurable: true })
+      document.dispatchEvent(new Event('visibilitychange'))
+      return asking()
+    }
+  })
+  const asking = () => page.evaluate(() => asking())
+  await page.goto('/logs?follow=1')
+  await page.getByLabel('Node group').locator('option', { hasText: 'default' }).waitFor({ state: 'attached' })
+  await until('the leader and the log are followed', async () => (await asking()).streams === 2)
+  const { calls } = await page.evaluate(() => hide(true))
+  await page.clock.fastForward('10:00')
+  assert.deepEqual(await asking(), { calls, streams: 0 })
+  const again = await page.evaluate(() => hide(false))
+  assert.ok(again.calls > calls, 'it reads at once')
+  assert.equal(again.streams, 2)
 })
 
 story('a page that stands still reads nothing, and says that it is paused', async ({ page, click }) => {

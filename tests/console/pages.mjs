@@ -1,11 +1,10 @@
 // Every page, in both languages and themes: accessible, without an error, and pictured. And how fast the first one is there.
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { availableParallelism, loadavg } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { SHOTS, axe, open, shared } from './reader.mjs'
+import { SHOTS, faultsOf, open, shared } from './reader.mjs'
 import { until } from './until.mjs'
 
 const FIRST_PAGE_BYTES_MAX = 100_000
@@ -18,13 +17,6 @@ const pages = (job, client) => ({
   history: '/tasktrackers?tab=history', logs: '/logs', follow: '/logs?follow=1', monitor: '/monitor', numbers: '/monitor?as=table',
   feedback: '/feedback?group=demo-shop', alarms: '/alarms?past=1', audit: '/audit', access: '/access?new=1', cluster: '/cluster', nowhere: '/nowhere', unknown: '/jobs/99999.0',
 })
-
-const checker = readFileSync(axe, 'utf8')
-async function faultsOf(page) {
-  await page.evaluate(checker)
-  const { violations } = await page.evaluate(() => globalThis.axe.run())
-  return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 200)} ${node.failureSummary}`))
-}
 
 // Words and colours do not meet: these two have each of them.
 const CHECKED = new Set(['en light', 'zh-CN dark'])

@@ -1,6 +1,6 @@
 // Somebody with a browser: a window of his own for each test, which counts his clicks and keeps what went wrong in it.
 import assert from 'node:assert/strict'
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { demoCluster } from './cluster.mjs'
 
 const tools = createRequire(join(process.env.RAFTSMAN_CONSOLE_TOOLS ?? import.meta.dirname, 'here.js'))
 const { chromium } = tools('playwright-core')
-export const axe = tools.resolve('axe-core/axe.min.js')
+const checker = readFileSync(tools.resolve('axe-core/axe.min.js'), 'utf8')
 
 export const SHOTS = process.env.RAFTSMAN_SHOTS ?? 'target/console'
 mkdirSync(SHOTS, { recursive: true })
@@ -59,6 +59,13 @@ export async function open(settings = {}) {
     close: () => context.close(),
   }
   return reader
+}
+
+/** What a checker for accessibility finds on a page as it is now. */
+export async function faultsOf(page) {
+  await page.evaluate(checker)
+  const { violations } = await page.evaluate(() => globalThis.axe.run())
+  return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 200)} ${node.failureSummary}`))
 }
 
 /** A test with a window of its own at a cluster, in which nothing may go wrong. `body` gets the window and the cluster. */
