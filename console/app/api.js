@@ -1,6 +1,12 @@
 // The public HTTP API, and nothing else: what a page does, a script can do.
 import { signal } from '@preact/signals'
 
+/**
+ * What a proxy puts before all paths, such as `/scheduler`; empty without one. This file is `console/VERSION/app/api.js` below it.
+ * Pages write their paths without it: it is added where they leave for the browser.
+ */
+export const PREFIX = new URL('../../..', import.meta.url).pathname.slice(0, -1)
+
 /** A call that was refused, or got no answer. */
 export class ApiError extends Error {
   /** @param {number} status @param {any} body */
@@ -67,7 +73,7 @@ async function call(method, url, body, { signal, key } = {}) {
   let response, text
   try {
     const late = AbortSignal.timeout(LONGEST_CALL_MS)
-    response = await fetch(url, {
+    response = await fetch(PREFIX + url, {
       method,
       headers,
       body: body === undefined ? undefined : typeof body === 'string' ? body : JSON.stringify(body),

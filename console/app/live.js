@@ -1,7 +1,7 @@
 // What is shown stays true: pages read again by themselves, and the leader's changes are told at once.
 import { computed, effect, signal, untracked } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { answered, clockBehind, led } from './api.js'
+import { answered, clockBehind, led, PREFIX } from './api.js'
 
 /** @typedef {{node_id?: string, name?: string, client_address?: string}} Address */
 
@@ -51,7 +51,7 @@ effect(() => {
   /** @type {number | undefined} */
   let again
   const open = () => {
-    source = new EventSource('/v1/leadership')
+    source = new EventSource(`${PREFIX}/v1/leadership`)
     source.onmessage = ({ data }) => {
       told = JSON.parse(data)
       if (told.jobtrackers?.length) jobtrackers.value = told.jobtrackers
@@ -133,7 +133,7 @@ export function useStream(url, onMessage) {
     if (!url) return
     return effect(() => {
       if (still.value) return
-      const source = new EventSource(url)
+      const source = new EventSource(PREFIX + url)
       source.onmessage = ({ data }) => latest.current(JSON.parse(data))
       return () => source.close()
     })

@@ -1,10 +1,17 @@
 // The address bar has the whole view: path and query. Back and forward restore it.
 import { computed, effect, signal } from '@preact/signals'
-import { caller, queryText } from './api.js'
+import { caller, PREFIX, queryText } from './api.js'
+
+/** @param {Location | HTMLAnchorElement} address */
+const viewAt = ({ pathname, search }) => pathname.slice(PREFIX.length) + search
 
 /** The whole view, as another JobTracker would show it too. */
-export const here = signal(location.pathname + location.search)
-addEventListener('popstate', () => (here.value = location.pathname + location.search))
+export const here = signal(viewAt(location))
+addEventListener('popstate', () => (here.value = viewAt(location)))
+
+// The page names its icon from where it was loaded, and a browser reads that name anew at each address.
+const icon = /** @type {HTMLLinkElement} */ (document.querySelector('link[rel=icon]'))
+icon.setAttribute('href', icon.href)
 
 export const path = computed(() => here.value.split('?')[0])
 const query = computed(() => new URLSearchParams(here.value.split('?')[1] ?? ''))
@@ -65,21 +72,21 @@ function settled(url) {
 export function go(to, { replace = false } = {}) {
   const url = settled(to)
   if (url === here.peek()) return
-  history[replace ? 'replaceState' : 'pushState'](null, '', url)
+  history[replace ? 'replaceState' : 'pushState'](null, '', PREFIX + url)
   here.value = url
 }
 
 /** Changes the query; typing leaves no trail in the history. @param {Record<string, string | number | undefined>} changes */
 export const ask = (changes, replace = false) => go(changed(changes), { replace })
 
-const SERVED = /^\/(v1|docs|openapi\.json|metrics|console)(\/|$)/
+const SERVED = /^\/(v1|docs|openapi\.json|metrics|console)([/?]|$)/
 
 // Links are links: a new tab, a copied address and a middle click work as anywhere.
 document.addEventListener('click', (event) => {
   const link = event.target instanceof Element && event.target.closest('a[href]')
   if (!(link instanceof HTMLAnchorElement) || event.defaultPrevented || event.button !== 0) return
   if (event.metaKey || event.ctrlKey || event.shiftKey || event.altKey || link.target) return
-  if (link.origin !== location.origin || SERVED.test(link.pathname) || link.hash) return
+  if (link.origin !== location.origin || SERVED.test(viewAt(link)) || link.hash) return
   event.preventDefault()
-  go(link.pathname + link.search)
+  go(viewAt(link))
 })

@@ -1,5 +1,5 @@
 // One job: what it is, why it waits, what became of each run, and what can be done.
-import { jobPath, read, readText, segment } from '../app/api.js'
+import { jobPath, PREFIX, read, readText, segment } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked, changed, go, path } from '../app/route.js'
@@ -69,7 +69,7 @@ export default function Job() {
   const params = Object.entries(spec.params ?? {})
   const called = spec.task_id
   const executing = job.run?.state === 'EXECUTING'
-  const command = `curl -f '${location.origin}/v1/groups/${segment(spec.node_group)}/tasks/${segment(spec.task_id)}'`
+  const command = `curl -f '${location.origin}${PREFIX}/v1/groups/${segment(spec.node_group)}/tasks/${segment(spec.task_id)}'`
   return html`
     <nav class="crumbs" aria-label=${t('place')}><a href="/jobs">${t('menu.jobs')}</a> / <a href=${`/jobs?group=${encodeURIComponent(spec.node_group)}`}>${spec.node_group}</a></nav>
     <${Heading} title=${called} about=${html`<${State} state=${job.state} /> <span class="id">${job.job_id}</span> · ${term('type', job.job_type)} · ${spec.kind}`}>

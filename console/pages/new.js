@@ -1,6 +1,6 @@
 // A new job, a copy of one, or a change of one: what to run, where, and when, with the next instants as one types.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { act, jobPath, read, readText } from '../app/api.js'
+import { act, jobPath, PREFIX, read, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { leadership, useLive } from '../app/live.js'
 import { asked, go, here, isNarrow, ownGroup, ownGroups } from '../app/route.js'
@@ -198,7 +198,7 @@ function Form({ view }) {
       <div class="side">
         ${trouble && html`<p class="trouble" role="alert">${refusal(trouble)}</p>`}
         <${Button} needs="SUBMIT" type="submit" class="main big" disabled=${busy}>${t(editing ? 'save' : 'submit')}<//>
-        ${!editing && html`<details><summary>${t('as.command')}</summary><${Code} text=${`curl -f --json '${JSON.stringify(job).replaceAll("'", "'\\''")}' ${location.origin}/v1/jobs`} /></details>`}
+        ${!editing && html`<details><summary>${t('as.command')}</summary><${Code} text=${`curl -f --json '${JSON.stringify(job).replaceAll("'", "'\\''")}' ${location.origin}${PREFIX}/v1/jobs`} /></details>`}
       </div>
     </form>`
 }

@@ -215,8 +215,7 @@ function sendAlong(event) {
 for (const way of ['click', 'auxclick', 'contextmenu']) document.addEventListener(way, sendAlong, true)
 
 if (location.hash.startsWith(CARRIED)) {
-  const view = location.pathname + location.search
   const brought = read(() => decodeURIComponent(location.hash.slice(CARRIED.length)))
-  if (brought) keep(view, brought)
-  history.replaceState(history.state, '', view)
+  if (brought) keep(here.peek(), brought)
+  history.replaceState(history.state, '', location.pathname + location.search)
 }

@@ -1,11 +1,11 @@
 // Where the cluster wants to know who calls: a token becomes a cookie that no script can read.
 import { useState } from 'preact/hooks'
-import { caller } from '../app/api.js'
+import { caller, PREFIX } from '../app/api.js'
 import { html } from '../app/html.js'
 import { t } from '../app/words.js'
 
 /** @param {string} path @param {string} [body] */
-const send = (path, body) => fetch(path, { method: 'POST', body })
+const send = (path, body) => fetch(PREFIX + path, { method: 'POST', body })
 
 export function Login() {
   const [wrong, tell] = useState('')

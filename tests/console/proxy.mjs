@@ -1,0 +1,66 @@
+// The console behind a proxy that puts a prefix before its paths, and tells nobody.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, request } from 'node:http'
+import { pipeline } from 'node:stream'
+import { shared, submit, visit } from './reader.mjs'
+
+const PREFIX = '/tools/scheduler'
+
+/** The shared cluster below the prefix. Nothing else is there, and `strays` has what was asked for all the same. */
+async function behindProxy() {
+  const { url, call } = await shared()
+  const strays = []
+  const proxy = createServer((asked, answer) => {
+    if (!asked.url.startsWith(`${PREFIX}/`)) {
+      strays.push(asked.url)
+      return answer.writeHead(404).end()
+    }
+    const passed = request(url + asked.url.slice(PREFIX.length), { method: asked.method, headers: asked.headers, agent: false }, (told) => {
+      answer.writeHead(told.statusCode, told.headers).flushHeaders()
+      pipeline(told, answer, () => {})
+    })
+    asked.pipe(passed.on('error', () => answer.destroy()))
+  })
+  await once(proxy.listen(0, '127.0.0.1').unref(), 'listening')
+  return { url: `http://127.0.0.1:${proxy.address().port}`, call, strays }
+}
+
+visit('under a path prefix no link, call or stream leaves it', behindProxy, async ({ page, click, sees }, { url, call, strays }) => {
+  const root = url + PREFIX
+  const heading = (name) => page.getByRole('heading', { name, level: 1 }).waitFor()
+  const links = () => page.locator('a[href]').evaluateAll((all) => all.map((link) => link.href))
+  const icon = () => page.locator('link[rel=icon]').evaluate((link) => link.href)
+  const { id, task } = await submit(call, 'proxied', { trigger_delay: '1h', payload: 'echo "through $((6 * 7))"' })
+  const followed = page.waitForResponse((answer) => answer.url().startsWith(`${root}/v1/`) && answer.url().includes('/tail'))
+  await page.goto(`${root}/jobs/${id}`)
+  await heading(task)
+  await page.locator('.leader.led').waitFor()
+  assert.deepEqual((await links()).filter((link) => !link.startsWith(`${root}/`)), [])
+  const first = await icon()
+  assert.equal((await followed).status(), 200)
+  await call('POST', `/v1/jobs/${id}/trigger`, {})
+  await sees('through 42', page.getByRole('log'))
+
+  await click('Cluster')
+  await page.getByRole('table', { name: 'JobTrackers' }).waitFor()
+  assert.equal(page.url(), `${root}/cluster`)
+  assert.equal(await icon(), first)
+  const direct = (await call('GET', '/v1/cluster')).nodes.map((node) => `http://${node.client_address}/cluster`)
+  assert.deepEqual((await links()).filter((link) => !link.startsWith(`${root}/`)).sort(), direct.sort())
+  await page.goBack()
+  await heading(task)
+
+  await click('New job')
+  await page.getByLabel('Kind').fill('sh')
+  await page.getByLabel('Payload').fill('true')
+  assert.ok((await page.locator('pre', { hasText: 'curl' }).textContent()).endsWith(` ${root}/v1/jobs`))
+  await click('Submit')
+  await page.waitForURL(new RegExp(`^${root}/jobs/\\d+\\.\\d+$`))
+
+  await page.goto(`${root}/`)
+  await heading('Overview')
+  await click('HTTP API')
+  await heading('Raftsman: HTTP API')
+  assert.deepEqual(strays, [])
+})
