@@ -82,6 +82,20 @@ export async function processes() {
   return nodes
 }
 
+/** A cluster of one JobTracker with these settings, and the peer address of a second one that is no member yet. */
+export async function growing(settings) {
+  const [client, peer, otherClient, otherPeer] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`)
+  for (const [name, clients, peers] of [['first', client, peer], ['second', otherClient, otherPeer]])
+    start(name, ['jobtracker', '--node-name', name, '--data-dir', join(scratch, name), '--join', peer, '--listen-client', clients,
+      '--listen-peer', peers, ...settings.flatMap((setting) => ['--set', setting])])
+  await until('both answer', () => Promise.all([client, otherClient].map((address) => fetch(`http://${address}/livez`))))
+  await start('first-init', ['cluster', 'init', '--addr', client]).ended
+  const url = `http://${client}`
+  const cluster = { url, call: api(url), outsider: otherPeer }
+  await leaderOf(cluster)
+  return cluster
+}
+
 let closedOnes = 0
 /** A JobTracker that asks who calls, its first token, and calls with that. */
 export async function closed() {

@@ -1,0 +1,74 @@
+// What an operator does to alarms, limits and members. These have a cluster of their own, which they change.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { json } from 'node:stream/consumers'
+import { growing, leaderOf } from './cluster.mjs'
+import { submit, visit } from './reader.mjs'
+import { until } from './until.mjs'
+
+/** What the webhook of the cluster was told. */
+const news = []
+
+async function start() {
+  const hook = createServer((asked, answer) => json(asked).then((told) => news.push(told), () => {}).then(() => answer.end()))
+  await once(hook.listen(0, '127.0.0.1').unref(), 'listening')
+  return growing([`alarms.webhooks=ops=http://127.0.0.1:${hook.address().port}/`, 'alarms.evaluate_every=200ms', 'alarms.no_tasktracker_after=100ms'])
+}
+
+let started
+const own = () => (started ??= start())
+
+visit('an alarm is silenced and told again, and a target is tested', own, async ({ page, click, agree, sees }, { call }) => {
+  await submit(call, 'unheard', { node_group: 'deserted' })
+  await page.goto('/alarms')
+  const alarm = page.getByRole('table', { name: 'Alarms' }).getByRole('row').filter({ hasText: 'no_tasktracker' })
+  const silences = page.getByRole('table', { name: 'Silences' })
+  await click('Silence', alarm)
+  await page.getByLabel('Your name').fill('Ada')
+  await agree('Silence')
+  await sees('silent, ends', alarm)
+  await sees('Ada', silences)
+  assert.deepEqual((await call('GET', '/v1/alarms')).silences.map(({ rule, subject }) => [rule, subject]), [['no_tasktracker', 'deserted']])
+
+  await click('End the silence', silences)
+  await agree('End the silence')
+  await silences.waitFor({ state: 'detached' })
+  await alarm.getByRole('button', { name: 'Silence' }).waitFor()
+
+  await click('Test')
+  await sees('ops took the test from first.')
+  assert.ok(news.some((told) => told.state === 'test'))
+})
+
+visit('a limit is set', own, async ({ page, click, agree, sees }, { call }) => {
+  const counted = async () => (await call('GET', '/v1/limits')).limits.find((limit) => limit.unit === 'COUNT')
+  const { name, value } = await counted()
+  await page.goto('/cluster')
+  await click(`Edit ${name}`)
+  await page.getByRole('dialog').getByLabel('Number').fill(String(value - 1))
+  await agree('Save')
+  await sees((value - 1).toLocaleString('en'), page.getByRole('row').filter({ has: page.getByText(name, { exact: true }) }))
+  assert.equal((await counted()).value, value - 1)
+})
+
+visit('a JobTracker is added, promoted and made the leader', own, async ({ page, click, agree, sees }, cluster) => {
+  await page.goto('/cluster')
+  const rowOf = (name) => page.getByRole('table', { name: 'JobTrackers' }).getByRole('row').filter({ has: page.getByText(name, { exact: true }) })
+  await click('Add a JobTracker')
+  await page.getByLabel('Its peer address').fill(cluster.outsider)
+  await agree('Add a JobTracker')
+  await until('it has the log', async () => (await cluster.call('GET', '/v1/cluster')).nodes.some((node) => node.role === 'LEARNER' && node.health === 'UP' && node.applied_index > 0 && !node.lag))
+  await click('Promote', rowOf('second'))
+  await agree('Promote')
+  await sees('2 of 2 voters are up')
+
+  // On a busy machine the two may have an election of their own, and then the page's term is refused as an old one.
+  const hand = page.getByRole('button', { name: /^Make leader/ })
+  const { leader } = await until('the leadership is handed over', async () => {
+    const answered = page.waitForResponse('**/v1/cluster/transfer-leader')
+    const [answer] = await Promise.all([answered, click(hand).then(() => agree('Hand over'))])
+    return answer.ok() && answer.request().postDataJSON().node === (await leaderOf(cluster)) && answer.json()
+  })
+  await page.locator('.leader.led', { hasText: `${leader.name} leads` }).waitFor()
+})
