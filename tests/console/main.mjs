@@ -9,5 +9,5 @@ after(async () => {
 })
 
 // The words behind it choose among these.
-const PARTS = ['stories', 'failover', 'behaviours', 'floor', 'login', 'access', 'faithful', 'kept', 'pages', 'proxy', 'acts']
+const PARTS = ['demo', 'stories', 'failover', 'behaviours', 'floor', 'login', 'access', 'faithful', 'kept', 'pages', 'proxy', 'acts']
 for (const part of PARTS) if (process.argv.length < 3 || process.argv.includes(part)) await import(`./${part}.mjs`)

@@ -1,0 +1,18 @@
+// What `raftsman dev --demo` shows by itself. This part is the first: the others add jobs of their own to the same cluster.
+import { story } from './reader.mjs'
+import { until } from './until.mjs'
+
+const ROW = 'tbody tr'
+/**
+ * Each page, and what it has when it has something to show. Two are not here: Monitoring has nothing before a minute is over, and
+ * Access no token where nobody is asked for one.
+ */
+const SHOWN = { Overview: '.short li', Jobs: ROW, 'Node groups': ROW, TaskTrackers: ROW, 'Job log': '.entry', Audit: ROW, Cluster: ROW, Feedback: ROW, Alarms: ROW }
+
+story('the demo gives the pages something to show', async ({ page, click }) => {
+  for (const [name, something] of Object.entries(SHOWN)) {
+    await click(name, page.getByRole('navigation', { name: 'Menu' }))
+    await page.getByRole('heading', { name, level: 1 }).waitFor()
+    await until(`${name} shows something`, () => page.locator(`main ${something}`).count())
+  }
+})
