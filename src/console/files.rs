@@ -14,8 +14,10 @@ use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
 
 const PAGE: &str = "index.html";
-/// What stands for the version in the page.
-const VERSION: &str = "VERSION";
+/// How the page names its files.
+const FILES: &str = "/console/VERSION";
+/// No address of the console has more parts.
+const DEPTH_MAX: usize = 4;
 /// All that comes from elsewhere is refused, and so is every script within the page but the one whose digest follows.
 const POLICY: &str = "default-src 'none'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; \
     form-action 'none'; frame-ancestors 'none'; script-src 'self'";
@@ -58,8 +60,7 @@ pub(super) struct Page {
 pub(super) enum Files {
     BuiltIn {
         version: String,
-        page: Page,
-        others: BTreeMap<&'static str, Sent>,
+        files: BTreeMap<&'static str, Sent>,
     },
     /// Read anew for each request.
     OnDisk(PathBuf),
@@ -73,9 +74,8 @@ impl Files {
             digest.update(bytes);
         }
         let version: String = digest.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-        let others = BUILT_IN.iter().map(|(path, bytes)| (*path, Sent::new(path, Cow::Borrowed(*bytes))));
-        let others: BTreeMap<_, _> = others.collect();
-        Files::BuiltIn { page: Page::new(&others[PAGE].plain, &version), version, others }
+        let files = BUILT_IN.iter().map(|(path, bytes)| (*path, Sent::new(path, Cow::Borrowed(*bytes))));
+        Files::BuiltIn { version, files: files.collect() }
     }
 
     pub(super) fn on_disk(folder: PathBuf) -> Files {
@@ -94,18 +94,20 @@ impl Files {
         }
     }
 
-    pub(super) fn page(&self) -> Page {
-        match self {
-            Files::BuiltIn { page, .. } => page.clone(),
-            Files::OnDisk(folder) => {
-                Page::new(&std::fs::read(folder.join(PAGE)).unwrap_or_default(), self.version())
-            }
-        }
+    /// The page at this path. It names its files from there, so a proxy may put any prefix before all paths and need not say so.
+    pub(super) fn page(&self, at: &str) -> Page {
+        let root = match at.matches('/').count() {
+            ..=1 => "./".to_owned(),
+            depth @ 2..=DEPTH_MAX => "../".repeat(depth - 1),
+            _ => "/".to_owned(),
+        };
+        let html = self.find(PAGE).map(|page| page.plain).unwrap_or_default();
+        Page::new(&html, &format!("{root}console/{}", self.version()))
     }
 
     pub(super) fn find(&self, path: &str) -> Option<Sent> {
         match self {
-            Files::BuiltIn { others, .. } => others.get(path).cloned(),
+            Files::BuiltIn { files, .. } => files.get(path).cloned(),
             Files::OnDisk(folder) => {
                 let within = Path::new(path).components().all(|part| matches!(part, Component::Normal(_)));
                 let bytes = within.then(|| std::fs::read(folder.join(path)).ok()).flatten()?;
@@ -136,8 +138,8 @@ impl Sent {
 }
 
 impl Page {
-    fn new(html: &[u8], version: &str) -> Page {
-        let html = String::from_utf8_lossy(html).replace(VERSION, version);
+    fn new(html: &[u8], files: &str) -> Page {
+        let html = String::from_utf8_lossy(html).replace(FILES, files);
         let (start, end) = INLINE;
         let inline =
             html.split_once(start).and_then(|(_, rest)| rest.split_once(end)).map_or("", |(map, _)| map);

@@ -54,8 +54,8 @@ pub(crate) fn is_for_page<B>(request: &Request<B>) -> bool {
 }
 
 /// The one page; its script reads the address.
-pub(crate) fn page(headers: &HeaderMap) -> Response {
-    let page = FILES.page();
+pub(crate) fn page(at: &str, headers: &HeaderMap) -> Response {
+    let page = FILES.page(at);
     let mut response = answer(page.sent, headers, if FILES.stay() { "no-cache" } else { "no-store" });
     let set = response.headers_mut();
     set.insert(CONTENT_SECURITY_POLICY, page.policy);

@@ -52,17 +52,26 @@ fn what_was_taken_from_npm_is_as_it_was_there() {
 #[test]
 fn the_page_and_all_that_it_loads_first_have_less_than_100_kb() {
     let files = Files::built_in();
-    let page = files.page();
+    let page = files.page("/");
     let html = String::from_utf8_lossy(&page.sent.plain).into_owned();
     let named: std::collections::BTreeSet<&str> = html
         .split('"')
-        .filter_map(|text| text.strip_prefix("/console/")?.split_once('/'))
+        .filter_map(|text| text.strip_prefix("./console/")?.split_once('/'))
         .map(|(_, path)| path)
         .collect();
     assert!(named.len() > 10, "{named:?}");
     let gzip = |path: &str| files.find(path).unwrap_or_else(|| panic!("{path}")).gzip.len();
     let size: usize = named.iter().map(|path| gzip(path)).sum();
     assert!(size + page.sent.gzip.len() < 100_000, "{size} bytes");
+}
+
+#[test]
+fn the_page_finds_its_files_from_where_it_is() {
+    let files = Files::built_in();
+    for (at, root) in [("/", "./"), ("/jobs", "./"), ("/jobs/42.0", "../"), ("/a/b/c/d/e/f", "/")] {
+        let html = String::from_utf8_lossy(&files.page(at).sent.plain).into_owned();
+        assert!(html.contains(&format!("\"{root}console/{}/app/main.js\"", files.version())), "{at}: {html}");
+    }
 }
 
 #[test]
@@ -79,7 +88,7 @@ fn a_browser_gets_the_page_wherever_nothing_else_is() {
 
 #[test]
 fn the_page_runs_no_script_but_its_own() {
-    let response = page(&HeaderMap::new());
+    let response = page("/", &HeaderMap::new());
     let policy = response.headers()[CONTENT_SECURITY_POLICY].to_str().expect("it is text");
     assert!(policy.contains("script-src 'self' 'sha256-") && !policy.contains("unsafe"), "{policy}");
     assert_eq!(response.headers()[CACHE_CONTROL], "no-cache");

@@ -46,7 +46,7 @@ fn page(document: &Value) -> String {
     format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" \
          content=\"width=device-width\"><title>Raftsman: HTTP API</title><style>{STYLE}</style><main>\
-         <h1>Raftsman: HTTP API</h1><p>{} For programs: <a href=\"/openapi.json\">openapi.json</a>. \
+         <h1>Raftsman: HTTP API</h1><p>{} For programs: <a href=\"openapi.json\">openapi.json</a>. \
          See also the <a href=\"#types\">types</a> and the <a href=\"#errors\">errors</a>.</p>{calls}\
          <h2 id=\"types\">Types</h2>{types}<h2 id=\"errors\">Errors</h2><dl>{reasons}</dl></main></html>\n",
         prose(&document["info"]["description"]),

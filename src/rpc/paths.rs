@@ -39,7 +39,7 @@ pub(super) async fn nothing(request: Request) -> Response {
         return unread::explained(Status::unimplemented("").into_http::<Body>()).await;
     }
     if console::is_for_page(&request) {
-        return console::page(request.headers());
+        return console::page(request.uri().path(), request.headers());
     }
     (StatusCode::NOT_FOUND, WHAT_THERE_IS).into_response()
 }
