@@ -27,14 +27,20 @@ macro_rules! pages {
 const PAGES: &[Page] = pages! {
     "alarms" "the rules, what to do about each, and how to be told"
     "configuration" "each setting of a JobTracker, and the limits of the cluster"
+    "cron" "expressions, time zones and daylight saving"
     "errors" "each reason of an error, what it means and what to do"
+    "feedback" "how JobClients hear of the end of their jobs"
+    "guarantees" "what is promised, under which faults, and what is not"
+    "jobs" "submit, wait for, stop and repeat jobs; missed runs; exit codes"
     "log-export" "the shapes of what `raftsman log export` prints"
     "metrics" "each metric and series"
     "migrating-from-lts" "how to move, with the SELECTs for `raftsman import lts`"
     "migrating-from-others" "what becomes of the jobs of XXL-JOB and Dkron"
     "monitoring" "Prometheus, what to do about each of its alerts, Grafana, logs"
     "operations" "start, watch, change, upgrade and repair a cluster"
+    "performance" "figures, and the limits to plan with"
     "security" "turn on TLS and tokens, and who may do what"
+    "tasktracker" "what scripts and HTTP services receive, and how they fence"
 };
 
 /// Show a page of the reference, what an error means, or the help of a command
@@ -163,12 +169,15 @@ mod tests {
         command.build();
         let mut found = Vec::new();
         look(&command, &mut found);
+        let served = include_str!("../../docs/openapi.json").lines();
+        found.extend(served.filter(|line| line.contains("docs/")).map(str::to_owned));
         assert_eq!(found, [""; 0]);
     }
 
     fn look(command: &Command, found: &mut Vec<String>) {
         let help = command.clone().render_long_help().to_string();
-        found.extend(help.lines().filter(|line| line.contains("docs/")).map(str::to_owned));
+        let of_checkout = |line: &&str| line.contains("docs/") || line.contains("examples/");
+        found.extend(help.lines().filter(of_checkout).map(str::to_owned));
         command.get_subcommands().for_each(|inner| look(inner, found));
     }
 }

@@ -1,4 +1,4 @@
-//! The shell blocks of the README and the pages under docs/, and what they say is printed.
+//! The shell blocks of the README, the pages under docs/ and those of the examples, and what they say is printed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,11 +21,13 @@ const DEV_ONCE: &str = "raftsman dev --once";
 /// Of all pages, the README first. The page of the command line is made from the help, whose examples run apart.
 pub(super) fn commands() -> Vec<Shown> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut pages: Vec<PathBuf> = fs::read_dir(root.join("docs"))
-        .expect("the checkout can be read")
-        .map(|entry| entry.expect("the checkout can be read").path())
-        .filter(|path| path.extension().is_some_and(|is| is == "md") && !path.ends_with("cli.md"))
-        .collect();
+    let within = |folder: &str| {
+        let entries = fs::read_dir(root.join(folder)).expect("the checkout can be read");
+        entries.map(|entry| entry.expect("the checkout can be read").path())
+    };
+    let is_page = |path: &PathBuf| path.is_file() && path.extension().is_some_and(|is| is == "md");
+    let all = within("docs").chain(within("examples").map(|folder| folder.join("README.md")));
+    let mut pages: Vec<PathBuf> = all.filter(is_page).filter(|path| !path.ends_with("cli.md")).collect();
     pages.sort();
     pages.insert(0, root.join("README.md"));
     let mut found = Vec::new();

@@ -10,6 +10,8 @@ const BEFORE: &[(&str, &str)] = &[
     ("raftsman fail-store status", SAVE),
     ("raftsman fail-store resend", DEAD),
     ("raftsman fail-store discard", DEAD),
+    ("raftsman import dkron jobs.json", "cp examples/dkron-export/jobs.json ."),
+    ("raftsman import xxl-job *", "cp examples/xxl-job-export/*xxl_job* ."),
     ("raftsman config validate", "raftsman config init > raftsman.toml"),
     ("raftsman job submit report --secret-param", SECRET),
     ("raftsman config hash", "raftsman config init > raftsman.toml"),
@@ -58,6 +60,7 @@ const NOT_HERE: &[(&str, &str)] = &[
     ("T=lts_", "needs the database of LTS"),
     ("mysql ", "needs the database of LTS"),
     ("grpcurl ", "needs a program that no test installs"),
+    ("cargo install", "builds the program anew; `make test-git` does that"),
     ("FAILPOINTS=", "needs a build that has places to fail"),
     ("raftsman auth recover", "needs a cluster that asks who calls; a test of the JobTrackers recovers one"),
 ];
@@ -67,8 +70,8 @@ const _: () = assert!(NOT_HERE.len() <= 10, "what is shown should run: show some
 const EXITS: &[(&str, i32)] = &[
     // Some rows of the sample cannot be imported, each for another reason.
     ("raftsman import lts examples/", 1),
-    ("raftsman import xxl-job examples/", 1),
-    ("raftsman import dkron examples/", 1),
+    ("raftsman import xxl-job", 1),
+    ("raftsman import dkron", 1),
     // There is no such token.
     ("raftsman auth revoke", 3),
     // What other examples leave behind may be wrong: a job for which there is no TaskTracker.

@@ -32,8 +32,8 @@ const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };
 /// Exits 1 if jobs were left. `raftsman help migrating-from-others` has what becomes of what.
 ///
 /// Examples:
-///   raftsman import dkron examples/dkron-export/jobs.json --time-zone Europe/Berlin --dry-run
-///   raftsman import dkron examples/dkron-export/jobs.json --time-zone UTC --one-node -g dkron
+///   raftsman import dkron jobs.json --time-zone Europe/Berlin --dry-run
+///   raftsman import dkron jobs.json --time-zone UTC --one-node -g dkron
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Import {

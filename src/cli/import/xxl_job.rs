@@ -27,8 +27,8 @@ const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
 /// Exits 1 if jobs were left. `raftsman help migrating-from-others` has what becomes of what.
 ///
 /// Examples:
-///   raftsman import xxl-job examples/xxl-job-export/*job* --time-zone Asia/Shanghai --dry-run
-///   raftsman import xxl-job examples/xxl-job-export/*.sql --time-zone GMT+8 --report import.json
+///   raftsman import xxl-job *xxl_job* --time-zone Asia/Shanghai --dry-run
+///   raftsman import xxl-job xxl_job.sql --time-zone GMT+8 --report import.json
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Import {

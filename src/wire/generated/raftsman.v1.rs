@@ -47,7 +47,7 @@ pub struct Job {
     /// What happens when a live job has the same task id in the same node group; IGNORE unless given.
     #[prost(enumeration = "OnConflict", tag = "19")]
     pub on_conflict: i32,
-    /// Whether a JobClient of `submit_node_group` shall hear how each run ended: docs/feedback.md.
+    /// Whether a JobClient of `submit_node_group` shall hear how each run ended: `raftsman help feedback`.
     #[prost(bool, tag = "20")]
     pub need_feedback: bool,
     /// The group of JobClients that the job comes from; needed with `need_feedback`.
@@ -704,7 +704,7 @@ pub struct SubmitResult {
 /// Why something was refused.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Refusal {
-    /// A reason of docs/errors.md, such as `INVALID_ARGUMENT`.
+    /// A reason of `raftsman help errors`, such as `INVALID_ARGUMENT`.
     #[prost(string, tag = "1")]
     pub reason: ::prost::alloc::string::String,
     /// One sentence.
@@ -2514,7 +2514,7 @@ pub mod job_service_client {
     use tonic::codegen::http::Uri;
     /// Submits, cancels and reads jobs.
     ///
-    /// Errors carry a google.rpc.ErrorInfo with domain `raftsman` and a reason of docs/errors.md. The trailer
+    /// Errors carry a google.rpc.ErrorInfo with domain `raftsman` and a reason of `raftsman help errors`. The trailer
     /// `x-raftsman-outcome: not-applied` is present only when the command was surely never proposed; an error of a mutating
     /// call without it leaves the outcome unknown, and a retry with the same Idempotency gets the first answer.
     #[derive(Debug, Clone)]
@@ -3201,7 +3201,7 @@ pub mod job_service_server {
     }
     /// Submits, cancels and reads jobs.
     ///
-    /// Errors carry a google.rpc.ErrorInfo with domain `raftsman` and a reason of docs/errors.md. The trailer
+    /// Errors carry a google.rpc.ErrorInfo with domain `raftsman` and a reason of `raftsman help errors`. The trailer
     /// `x-raftsman-outcome: not-applied` is present only when the command was surely never proposed; an error of a mutating
     /// call without it leaves the outcome unknown, and a retry with the same Idempotency gets the first answer.
     #[derive(Debug)]
@@ -7494,7 +7494,7 @@ pub mod cluster_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.ClusterService", "TransferLeader"));
             crate::wire::unary::ask(&mut self.inner, req, path).await
         }
-        /// What the asked JobTracker has applied, entry by entry in the log's order. docs/log-export.md has the shapes.
+        /// What the asked JobTracker has applied, entry by entry in the log's order. `raftsman help log-export` has the shapes.
         pub async fn export_log(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportLogRequest>,
@@ -7698,7 +7698,7 @@ pub mod cluster_service_server {
             >
             + std::marker::Send
             + 'static;
-        /// What the asked JobTracker has applied, entry by entry in the log's order. docs/log-export.md has the shapes.
+        /// What the asked JobTracker has applied, entry by entry in the log's order. `raftsman help log-export` has the shapes.
         async fn export_log(
             &self,
             request: tonic::Request<super::ExportLogRequest>,
@@ -9528,7 +9528,7 @@ pub struct QuerySeriesRequest {
     /// What they are of.
     #[prost(enumeration = "SeriesScope", tag = "1")]
     pub scope: i32,
-    /// Which, as docs/metrics.md names them; empty means all of the scope.
+    /// Which, as `raftsman help metrics` names them; empty means all of the scope.
     #[prost(string, repeated, tag = "2")]
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Only of this node group; empty means of all together.
@@ -10025,7 +10025,7 @@ pub mod monitor_service_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Series over a stretch of time, from the replicated tables: they outlive every leader. docs/metrics.md has the names.
+        /// Series over a stretch of time, from the replicated tables: they outlive every leader. `raftsman help metrics` has the names.
         pub async fn query_series(
             &mut self,
             request: impl tonic::IntoRequest<super::QuerySeriesRequest>,
@@ -10188,7 +10188,7 @@ pub mod monitor_service_server {
     /// Generated trait containing gRPC methods that should be implemented for use with MonitorServiceServer.
     #[async_trait]
     pub trait MonitorService: std::marker::Send + std::marker::Sync + 'static {
-        /// Series over a stretch of time, from the replicated tables: they outlive every leader. docs/metrics.md has the names.
+        /// Series over a stretch of time, from the replicated tables: they outlive every leader. `raftsman help metrics` has the names.
         async fn query_series(
             &self,
             request: tonic::Request<super::QuerySeriesRequest>,
@@ -12056,7 +12056,7 @@ pub struct RefusedAct {
     /// As the request named it.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// What the call for one answers, such as `ALREADY_FINISHED`, or a reason of docs/errors.md.
+    /// What the call for one answers, such as `ALREADY_FINISHED`, or a reason of `raftsman help errors`.
     #[prost(string, tag = "2")]
     pub outcome: ::prost::alloc::string::String,
     /// The same for people, to be read after the id.
@@ -12693,7 +12693,7 @@ pub struct SessionLimits {
 /// The session is not attached.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Refused {
-    /// A reason of docs/errors.md, such as `IDENTITY_IN_USE`.
+    /// A reason of `raftsman help errors`, such as `IDENTITY_IN_USE`.
     #[prost(string, tag = "1")]
     pub reason: ::prost::alloc::string::String,
     /// One sentence.
