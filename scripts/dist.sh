@@ -80,6 +80,7 @@ lay_out() {
 # What cargo tells a program that it runs would make build scripts run anew, and everything that needs them.
 unset "${!CARGO_PKG_@}" "${!CARGO_MANIFEST_@}"
 
+say "building $name with all optimisations: about 20 minutes on two cores the first time, half of them in the last step"
 # With a benchmark cargo names the binary as well.
 built=$(cargo rustc --profile dist --features server "--$kind" "$name" --message-format=json-render-diagnostics \
     -- -C link-arg=-Wl,--emit-relocs \
@@ -92,7 +93,7 @@ elif [[ ! $laid_out -nt $built ]]; then
     work=$(mktemp -d "$(dirname "$built")/laying-out.XXXXXX")
     trap 'rm -rf "$work"' EXIT
     if ! bolt=$(bolt_directory || { install_bolt && bolt_directory; }); then
-        say "no BOLT here (package bolt-N of Debian and Ubuntu, installed by root): the program is a fifth slower when idle"
+        say "no BOLT here (package bolt-N of Debian and Ubuntu, installed by root): the program stays as linked, and starts jobs later when idle"
         laid_out=$built
     else
         say "laying out $name by what a rehearsal runs"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks what is in packaging/container and packaging/helm, as far as that goes without a container engine: `test-containers.sh RAFTSMAN`.
-# About a minute. hadolint comes from its wheel, Helm, Compose and the API server of Kubernetes from conda-forge; what cannot be had is
+# Two minutes. hadolint comes from its wheel, Helm, Compose and the API server of Kubernetes from conda-forge; what cannot be had is
 # said and left out.
 set -euo pipefail
 RAFTSMAN=$(realpath "${1:?which raftsman?}")
