@@ -88,9 +88,16 @@ typed() {
     exit 1
 }
 
+# Who has neither the secret nor an address of loopback makes no cluster, and is told what he lacks.
+cat > "$work/stranger" << 'STRANGER'
+if RAFTSMAN_CA_FILE=/etc/raftsman/tls/ca.pem raftsman cluster init --addr 10.0.0.1:5870 --join 10.0.0.1:5871 2> refused; then exit 1; fi
+grep admin-token refused || { cat refused; exit 1; }
+STRANGER
+
 for block in "$work"/block.*; do
     first=$(head -n 1 "$block")
     case $first in
+        "# on n1: the cluster"*) typed 1 "$work/stranger" && typed 1 "$block" ;;
         "# on n1"*) typed 1 "$block" ;;
         "# on each server"*)
             for n in "${MACHINES[@]}"; do

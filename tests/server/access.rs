@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use raftsman::Access;
 use raftsman::client::{ClientError, JobClient};
@@ -115,6 +116,98 @@ async fn every_call_is_open_to_the_roles_that_need_it_and_to_no_others() {
     }
     expect_test::expect_file!["access.txt"].assert_eq(&table);
     cluster.stop().await;
+}
+
+/// Each route of the OpenAPI document with something in the place of its parameters, and the gRPC path of its call.
+fn routes() -> Vec<(Method, String, String)> {
+    let document: Value = serde_json::from_str(include_str!("../../docs/openapi.json")).expect("it is JSON");
+    let part = |part| match part {
+        "{job_id}" => "1.0",
+        "{number}" => "0",
+        "{rule}" => "dead_run",
+        _ if part.starts_with('{') => "x",
+        _ => part,
+    };
+    let mut routes = Vec::new();
+    for (path, methods) in document["paths"].as_object().expect("it has paths") {
+        for (method, route) in methods.as_object().expect("a path has methods") {
+            let (service, name) = (route["tags"][0].as_str(), route["operationId"].as_str());
+            let (service, name) = service.zip(name).expect("a route names its call");
+            let call =
+                name.split("Of").next().and_then(|name| name.split("By").next()).expect("it has a name");
+            let method = method.to_uppercase().parse().expect("it is a method");
+            let path: Vec<&str> = path.split('/').map(part).collect();
+            routes.push((method, path.join("/"), format!("/raftsman.v1.{service}/{call}")));
+        }
+    }
+    assert!(routes.len() > 80, "only {} routes were found", routes.len());
+    routes
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_route_and_each_command_of_lts_is_open_to_whom_its_call_is() {
+    let (cluster, admin) = closed(1).await;
+    let mut routes = routes();
+    for (command, call) in [
+        ("status_check_cmd", "GetJob"),
+        ("jvm_info_get_cmd", "GetJob"),
+        ("job_load_cmd", "GetJob"),
+        ("job_add_cmd", "Submit"),
+        ("trigger_job_manually_cmd", "Trigger"),
+    ] {
+        routes.push((Method::POST, format!("/-/{command}"), format!("/raftsman.v1.JobService/{call}")));
+    }
+    let mut wrong = Vec::new();
+    for role in [None, Some("OPERATOR"), Some("SUBMITTER"), Some("TASKTRACKER"), Some("VIEWER")] {
+        let shown = match role {
+            Some(role) => Some(token(&cluster, &admin, json!({ "name": role, "role": role })).await),
+            None => None,
+        };
+        let refusal = if role.is_some() { StatusCode::FORBIDDEN } else { StatusCode::UNAUTHORIZED };
+        for (method, path, call) in &routes {
+            let status = ask(&cluster, method.clone(), path, shown.as_deref(), json!({})).await.status();
+            if (status == refusal) != passes(&cluster, call, shown.as_deref()).await.is_err() {
+                wrong.push(format!("{role:?}: {method} {path}: {status}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_submits_more_than_his_token_or_node_group_may_hears_when_to_come_again_and_others_go_on() {
+    for (limit, other, others_group) in
+        [("token_submits_max", "stock", "a"), ("group_submits_max", "shop", "b")]
+    {
+        let (cluster, admin) = closed(1).await;
+        let mut tokens = BTreeMap::new();
+        for name in ["shop", "stock"] {
+            tokens.insert(name, token(&cluster, &admin, json!({ "name": name, "role": "SUBMITTER" })).await);
+        }
+        let submit = async |who: &str, group: &str| {
+            let job = |n| json!({ "task_id": format!("t{n}"), "node_group": group, "kind": "echo" });
+            let jobs = json!({ "jobs": (0..100).map(job).collect::<Vec<_>>() });
+            ask(&cluster, Method::POST, "/v1/jobs/batch", Some(&tokens[who]), jobs).await
+        };
+        let changes = json!({ "changes": [{ "name": limit, "value": 1 }] });
+        let set = ask(&cluster, Method::POST, "/v1/limits", Some(&admin), changes).await;
+        assert_eq!(set.status(), StatusCode::OK);
+        // The leader reads its limits once a second.
+        let flood = async {
+            loop {
+                let answer = submit("shop", "a").await;
+                if answer.status() != StatusCode::OK {
+                    return answer;
+                }
+            }
+        };
+        let refused = tokio::time::timeout(Duration::from_secs(30), flood).await.expect("it is refused");
+        assert_eq!(refused.status(), StatusCode::TOO_MANY_REQUESTS, "{limit}");
+        assert!(refused.headers().contains_key("retry-after"), "{limit}");
+        assert_eq!(submit(other, others_group).await.status(), StatusCode::OK, "{limit}");
+        cluster.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

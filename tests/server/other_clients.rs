@@ -1,5 +1,6 @@
 //! What clients that are not this repository's rely on: gRPC's usual limits, and the reason when they say something wrong.
 
+use raftsman::wire::json::PROTOCOL;
 use raftsman::wire::pb::job_client_service_client::JobClientServiceClient;
 use raftsman::wire::pb::listen_request::Message as Answered;
 use raftsman::wire::pb::session_request::Message as Said;
@@ -9,6 +10,10 @@ use raftsman::wire::{Fault, Reason, pb};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
+use tonic_reflection::pb::v1::ServerReflectionRequest;
+use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
+use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
+use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 
 use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, hello, job};
@@ -137,5 +142,29 @@ async fn large_jobs_are_pushed_and_listed_in_messages_that_any_client_takes() {
     listed.sort();
     listed.dedup();
     assert_eq!((count, listed.len()), (100, 100), "each is on one page");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reflection_names_every_service_and_gives_its_description() {
+    let cluster = Cluster::of(1).await;
+    let mut reflection = ServerReflectionClient::new(cluster.channel(0).await);
+    let mut ask = async |asked| {
+        let request = ServerReflectionRequest { host: String::new(), message_request: Some(asked) };
+        let answers =
+            reflection.server_reflection_info(tokio_stream::once(request)).await.expect("it is there");
+        answers.into_inner().message().await.expect("it answers").and_then(|answer| answer.message_response)
+    };
+    let listed = ask(MessageRequest::ListServices(String::new())).await;
+    let Some(MessageResponse::ListServicesResponse(listed)) = listed else { panic!("{listed:?}") };
+    for service in PROTOCOL.services().filter(|service| service.full_name().starts_with("raftsman.v1.")) {
+        let name = service.full_name();
+        assert!(listed.service.iter().any(|listed| listed.name == name), "{name}");
+        let described = ask(MessageRequest::FileContainingSymbol(name.to_owned())).await;
+        assert!(
+            matches!(described, Some(MessageResponse::FileDescriptorResponse(_))),
+            "{name}: {described:?}"
+        );
+    }
     cluster.stop().await;
 }

@@ -239,7 +239,13 @@ async fn what_is_refused_changes_nothing_and_fills_no_log() {
     let _there_already = rustls::crypto::ring::default_provider().install_default();
     let ca = std::fs::read(nodes.home.path().join("ca.pem")).expect("it was made");
     let ca = reqwest::Certificate::from_pem(&ca).expect("it is one");
-    let client = reqwest::Client::builder().tls_certs_only([ca]).build().expect("it can be done");
+    let client = reqwest::Client::builder().tls_certs_only([ca.clone()]).build().expect("it can be done");
+    // The same names, by another authority.
+    let elsewhere = Nodes::new();
+    let pem = |name: &str| std::fs::read(elsewhere.home.path().join(name)).expect("it was made");
+    let identity = reqwest::Identity::from_pem(&[pem("n1.example.pem"), pem("n1.example-key.pem")].concat());
+    let foreign = reqwest::Client::builder().tls_certs_only([ca]).identity(identity.expect("it is one"));
+    let foreign = foreign.build().expect("it can be done");
     let url = format!("https://127.0.0.1:{}", nodes.ports[0][0]);
     let ask = async |token: &str, path: &str, body: String| {
         let request = client.post(format!("{url}{path}")).header("content-type", "application/json");
@@ -295,7 +301,8 @@ async fn what_is_refused_changes_nothing_and_fills_no_log() {
         let stranger = reqwest::Client::builder().tls_certs_only([]).build().expect("it can be done");
         stranger.get(&url).send().await.expect_err("it trusts nobody");
         let peers = format!("https://127.0.0.1:{}", nodes.ports[0][1]);
-        client.get(peers).send().await.expect_err("it shows no certificate");
+        client.get(&peers).send().await.expect_err("it shows no certificate");
+        foreign.get(&peers).send().await.expect_err("it shows that of another authority");
     }
     let (jobs_after, applied_after) = kept().await;
     assert_eq!(jobs_after, jobs);
