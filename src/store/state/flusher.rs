@@ -57,6 +57,8 @@ pub(super) struct Shared {
     pub(super) on_fatal: OnFatal,
     /// Held while a layer is written and while the database is exchanged, never while waiting.
     target: Mutex<Target>,
+    /// The target's database, for whoever may not wait until a layer is written.
+    base: Mutex<Arc<dyn StateEngine>>,
     queue: Mutex<Queue>,
     wake: Condvar,
     /// The same for a task, where there is no thread.
@@ -111,7 +113,7 @@ impl Shared {
     ) -> Shared {
         let machine = Arc::new(RwLock::new(machine));
         let target = Target {
-            base,
+            base: Arc::clone(&base),
             generation: 0,
             written: durable.get(),
             flushing: None,
@@ -128,6 +130,7 @@ impl Shared {
             policy,
             on_fatal,
             target,
+            base: Mutex::new(base),
             queue,
             wake,
             bell,
@@ -205,7 +208,7 @@ impl Shared {
     }
 
     pub(super) fn base(&self) -> Arc<dyn StateEngine> {
-        Arc::clone(&self.target.lock().base)
+        Arc::clone(&self.base.lock())
     }
 
     /// Replaces database and machine by those of a snapshot at `index`; layers that wait are void. Gives what was there.
@@ -221,6 +224,7 @@ impl Shared {
             self.queue.lock().generation += 1;
             std::mem::replace(&mut *locked, machine)
         };
+        *self.base.lock() = Arc::clone(&base);
         let old_base = std::mem::replace(&mut target.base, base);
         target.generation += 1;
         (target.written, target.flushing, target.unflushed_bytes) = (index, None, 0);
@@ -473,5 +477,24 @@ impl Worker {
         let flushed = target.flush(&self.shared.durable);
         self.shared.check(&mut target, flushed.clone());
         flushed
+    }
+}
+
+#[cfg(all(test, feature = "server"))]
+mod tests {
+    use super::*;
+    use crate::store::{RocksEngines, State, StateOptions};
+
+    #[test]
+    fn who_asks_what_the_database_uses_does_not_wait_for_a_layer_that_is_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, durable) = (Arc::new(FlushedIndex::everything()), Arc::default());
+        let state = State::open(dir.path(), Arc::new(RocksEngines), log, durable, StateOptions::production());
+        let state = state.unwrap();
+        let _writing = state.inner.shared.target.lock();
+        let (tell, told) = std::sync::mpsc::channel();
+        let asked = state.clone();
+        std::thread::spawn(move || tell.send(asked.usage()));
+        told.recv_timeout(Duration::from_secs(30)).expect("metrics are read on the thread that dispatches");
     }
 }

@@ -6,7 +6,7 @@ use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
-use super::super::blocking;
+use super::super::blocking::{blocking, giving_way};
 use super::super::snapshot::SnapshotData;
 use super::super::types::{LogId, SnapshotMeta, StoredMembership, Types};
 use super::{State, StateError};
@@ -85,7 +85,7 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         self.state.flush().await?;
         let state = self.state.clone();
-        let snapshot = blocked(blocking(move || state.build_snapshot()).await)?;
+        let snapshot = blocked(blocking(move || giving_way(|| state.build_snapshot())).await)?;
         Ok(Snapshot { meta: snapshot.meta().clone(), snapshot })
     }
 }

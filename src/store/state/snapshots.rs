@@ -103,7 +103,10 @@ impl Inner {
             return;
         }
         snapshot.keep();
-        if let Some(old) = current.replace(snapshot.clone()) {
+        let old = current.replace(snapshot.clone());
+        // To remove its files takes long.
+        drop(current);
+        if let Some(old) = old {
             old.let_go();
         }
     }
