@@ -86,7 +86,9 @@ const ONE_TABLE_A_FILE: &str = "sst_partitioner_factory={id=SstPartitionerFixedP
 /// Judge a change here by the rows that are merged, which `ldb manifest_dump` tells, and not by bytes: a task key takes eight bytes
 /// there, a deletion three. Fewer or larger levels merge more rows, since task keys in random order stay where every deletion meets them.
 /// Threads of a lower priority, a limit in bytes a second, and compactions that begin later change nothing that can be measured.
-const UPPER_LEVEL_BYTES: u64 = 4 << 20;
+///
+/// Tests have a hundredth of the rows, and are to see deletions reach the lowest level.
+const UPPER_LEVEL_BYTES: u64 = if cfg!(test) { 32 << 10 } else { 4 << 20 };
 const UPPER_LEVEL_FACTOR: f64 = 2.0;
 
 /// One generation of the state on disk. Its directory goes away with it once it is obsolete.
@@ -304,7 +306,7 @@ fn usage(db: &DB) -> DiskUsage {
     DiskUsage {
         memtable_bytes: tell("rocksdb.cur-size-all-mem-tables"),
         block_cache_bytes: tell("rocksdb.block-cache-usage"),
-        sst_bytes: tell("rocksdb.total-sst-files-size"),
+        sst_bytes: tell("rocksdb.total-sst-files-size") + tell("rocksdb.total-blob-file-size"),
         pending_compaction_bytes: tell("rocksdb.estimate-pending-compaction-bytes"),
     }
 }
@@ -341,6 +343,10 @@ fn options() -> Options {
     options.set_target_file_size_base(TABLE_BYTES);
     options.set_max_background_jobs(2);
     options.set_bytes_per_sync(1 << 20);
+    // Whoever applies entries may be the last to read a file, and must not be the one who removes it.
+    options.set_avoid_unnecessary_blocking_io(true);
+    // Old runs are read once more, in their order and from disk, when they are forgotten: the system reads ahead of that.
+    options.set_advise_random_on_open(false);
     options.set_max_open_files(files(FileShares::now().state));
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Error);

@@ -5,6 +5,9 @@
 //! among them one for what is beyond all older rows, as most new ones are in tables by ids and times. The others share files,
 //! which overlap the older ones and are soon merged with them: apart they would stay, thousands of them, and each has to be
 //! opened to be read.
+//!
+//! No two files of a layer may overlap. If any do, RocksDB puts each one above all that came before it, so that new rows begin at
+//! the highest level and are written anew on their way down.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,6 +32,8 @@ pub(super) struct Incoming {
     last: BTreeMap<u8, Vec<u8>>,
     /// By tables.
     gone: BTreeMap<u8, Gone>,
+    /// Where the last range of each table began.
+    last_cleared: BTreeMap<u8, Vec<u8>>,
 }
 
 /// What belongs into one file.
@@ -44,7 +49,12 @@ enum Part {
 impl Incoming {
     /// For the database in `dir`.
     pub(super) fn below(dir: &Path) -> Incoming {
-        Incoming { dir: dir.join(DIR), last: BTreeMap::new(), gone: BTreeMap::new() }
+        Incoming {
+            dir: dir.join(DIR),
+            last: BTreeMap::new(),
+            gone: BTreeMap::new(),
+            last_cleared: BTreeMap::new(),
+        }
     }
 
     /// Removes what a crash left, while nobody else has the database open.
@@ -70,51 +80,36 @@ impl Incoming {
     }
 
     fn write(&mut self, db: &DB, options: &Options, layer: &Layer) -> Result<Vec<PathBuf>, BaseError> {
-        let mut writer = SstFileWriter::create(options);
-        let mut files = self.write_cleared(&mut writer, db, layer)?;
-        let begun = files.len();
-        let mut part = Part::Shared;
+        let mut cleared = self.cleared(db, layer)?.into_iter().peekable();
+        let mut files = Files::new(options, self.dir.clone());
         let (mut table, mut has_own_files) = (0, false);
         layer.each_encoded(|key, row| {
+            while let Some(ranges) = cleared.next_if(|ranges| &ranges[0].0[..] <= key) {
+                files.clear(&ranges)?;
+            }
             if key[0] != table {
                 table = key[0];
                 has_own_files = layer.len_of(table) >= OWN_FILES_ROWS;
             }
-            let next =
-                if has_own_files { self.part_after(part, table, key, row.is_none()) } else { Part::Shared };
-            if files.len() == begun || next != part {
-                if files.len() > begun {
-                    writer.finish().map_err(failed)?;
-                }
-                let file = self.dir.join(files.len().to_string());
-                writer.open(&file).map_err(failed)?;
-                files.push(file);
-                part = next;
-            }
+            let part = match files.part {
+                // A range takes nothing from its own file, just as rows of a layer came after what it cleared.
+                Some(part) if key < &files.cleared_to[..] => part,
+                before if has_own_files => self.part_after(before, table, key, row.is_none()),
+                Some(_) | None => Part::Shared,
+            };
             if let Part::New(table) = part {
                 let last = self.last.entry(table).or_default();
                 last.clear();
                 last.extend_from_slice(key);
             }
-            match row {
-                Some(row) => writer.put(key, row),
-                None => writer.delete(key),
-            }
-            .map_err(failed)
+            files.put(part, key, row)
         })?;
-        if files.len() > begun {
-            writer.finish().map_err(failed)?;
-        }
-        Ok(files)
+        cleared.try_for_each(|ranges| files.clear(&ranges))?;
+        files.finish()
     }
 
-    /// What went in ranges, in a file for each table. Files that come later count more.
-    fn write_cleared(
-        &mut self,
-        writer: &mut SstFileWriter<'_>,
-        db: &DB,
-        layer: &Layer,
-    ) -> Result<Vec<PathBuf>, BaseError> {
+    /// What goes in ranges, table by table, each in the order in which they begin.
+    fn cleared(&mut self, db: &DB, layer: &Layer) -> Result<Vec<Vec<Range>>, BaseError> {
         self.gone.values_mut().for_each(Gone::go_on);
         let mut by_table = BTreeMap::<u8, Vec<Range>>::new();
         for range in layer.cleared() {
@@ -122,26 +117,159 @@ impl Incoming {
             let gone = self.gone.entry(table).or_default();
             by_table.entry(table).or_default().extend(gone.add((db, layer), range)?);
         }
-        let mut files = Vec::new();
-        for (table, mut ranges) in by_table {
-            ranges.extend(self.gone.get(&table).and_then(Gone::range));
-            let file = self.dir.join(files.len().to_string());
-            writer.open(&file).map_err(failed)?;
-            ranges.iter().try_for_each(|(from, to)| writer.delete_range(from, to)).map_err(failed)?;
-            writer.finish().map_err(failed)?;
-            files.push(file);
+        for (table, ranges) in &mut by_table {
+            ranges.extend(self.gone.get(table).and_then(Gone::range));
+            ranges.sort_unstable();
+            let Some((last, _)) = ranges.last() else { continue };
+            if let Some(before) = self.last_cleared.insert(*table, last.clone()) {
+                ranges.push(nothing_after(before));
+                ranges.sort_unstable();
+            }
         }
-        Ok(files)
+        Ok(by_table.into_values().filter(|ranges| !ranges.is_empty()).collect())
     }
 
     /// Where a row of a table with files of its own belongs that comes after one of `part`.
-    fn part_after(&self, part: Part, table: u8, key: &[u8], is_deleted: bool) -> Part {
-        if part == Part::New(table) || self.last.get(&table).is_none_or(|last| &last[..] < key) {
+    fn part_after(&self, part: Option<Part>, table: u8, key: &[u8], is_deleted: bool) -> Part {
+        if part == Some(Part::New(table)) || self.last.get(&table).is_none_or(|last| &last[..] < key) {
             Part::New(table)
-        } else if is_deleted && part != Part::Changed(table) {
+        } else if is_deleted && part != Some(Part::Changed(table)) {
             Part::Deleted(table)
         } else {
             Part::Changed(table)
         }
+    }
+}
+
+/// A range right after a key, in which there can be none. It makes a file of ranges overlap the one before it, so that they are
+/// merged. Only then does RocksDB learn how much they take away; alone, each is a small file that it leaves where it is for a month.
+fn nothing_after(mut key: Vec<u8>) -> Range {
+    key.push(0);
+    let end = [&key[..], &[0]].concat();
+    (key, end)
+}
+
+/// The files of one layer, written in the order of their keys.
+struct Files<'a> {
+    writer: SstFileWriter<'a>,
+    dir: PathBuf,
+    paths: Vec<PathBuf>,
+    /// What the file is for that is written now.
+    part: Option<Part>,
+    /// Where the last range ends: its file reaches that far.
+    cleared_to: Vec<u8>,
+}
+
+impl<'a> Files<'a> {
+    fn new(options: &'a Options, dir: PathBuf) -> Files<'a> {
+        Files {
+            writer: SstFileWriter::create(options),
+            dir,
+            paths: Vec::new(),
+            part: None,
+            cleared_to: Vec::new(),
+        }
+    }
+
+    fn put(&mut self, part: Part, key: &[u8], row: Option<&[u8]>) -> Result<(), BaseError> {
+        self.turn_to(part)?;
+        match row {
+            Some(row) => self.writer.put(key, row),
+            None => self.writer.delete(key),
+        }
+        .map_err(failed)
+    }
+
+    /// All ranges of one table.
+    fn clear(&mut self, ranges: &[Range]) -> Result<(), BaseError> {
+        for (from, to) in ranges {
+            self.turn_to(Part::Deleted(from[0]))?;
+            self.writer.delete_range(from, to).map_err(failed)?;
+            if *to > self.cleared_to {
+                self.cleared_to.clone_from(to);
+            }
+        }
+        Ok(())
+    }
+
+    fn turn_to(&mut self, part: Part) -> Result<(), BaseError> {
+        if self.part == Some(part) {
+            return Ok(());
+        }
+        self.end_file()?;
+        let path = self.dir.join(self.paths.len().to_string());
+        self.writer.open(&path).map_err(failed)?;
+        self.paths.push(path);
+        self.part = Some(part);
+        Ok(())
+    }
+
+    fn end_file(&mut self) -> Result<(), BaseError> {
+        self.part.take().map_or(Ok(()), |_| self.writer.finish().map_err(failed))
+    }
+
+    fn finish(mut self) -> Result<Vec<PathBuf>, BaseError> {
+        self.end_file().map(|()| self.paths)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use rocksdb::WaitForCompactOptions;
+
+    use super::super::RocksBase;
+    use super::*;
+    use crate::domain::{JobId, Position};
+    use crate::machine::Key;
+    use crate::machine::row::Row;
+    use crate::store::engine::StateEngine as _;
+
+    const LOWEST_LEVEL: i32 = 6;
+
+    fn job(number: u64) -> Key {
+        Key::Job(JobId(Position::from_u64(number)))
+    }
+
+    #[test]
+    fn new_rows_go_to_the_lowest_level_whatever_is_forgotten_beside_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let base = RocksBase::open(dir.path()).unwrap();
+        base.db.set_options(&[("disable_auto_compactions", "true")]).unwrap();
+        let rows = 2 * OWN_FILES_ROWS as u64;
+        for round in 0..8_u64 {
+            let new = (round * rows..(round + 1) * rows)
+                .map(|number| (job(number), Some(Row::Finished(Vec::new()))));
+            // Of the oldest ones, one goes by itself between two ranges.
+            let old = round.checked_sub(2).map(|old| old * rows);
+            let ranges =
+                old.into_iter().flat_map(|old| [(job(old), job(old + 50)), (job(old + 60), job(old + rows))]);
+            let layer = Layer::of(round + 1, new.chain(old.map(|old| (job(old + 55), None))));
+            base.write_durably(&layer.with_cleared(ranges)).unwrap();
+            let first_new = Some(job(round * rows).to_bytes());
+            let file = base.db.live_files().unwrap().into_iter().find(|file| file.start_key == first_new);
+            assert_eq!(file.map(|file| file.level), Some(LOWEST_LEVEL), "round {round}");
+        }
+    }
+
+    #[test]
+    fn what_goes_between_rows_that_stay_gives_its_room_back() {
+        const LAYER_BYTES: u64 = 4 << 20;
+        const ROUNDS: u64 = 60;
+        let dir = tempfile::tempdir().unwrap();
+        let base = RocksBase::open(dir.path()).unwrap();
+        let rows = OWN_FILES_ROWS as u64;
+        let noise: Bytes = std::iter::repeat_with(|| fastrand::u8(..)).take(1 << 20).collect();
+        let row = |number: u64| Row::Mark(noise.slice((number as usize % 1_024) << 10..).slice(..1 << 10));
+        for round in 0..ROUNDS {
+            let new = (round * rows..(round + 1) * rows).map(|number| (job(number), Some(row(number))));
+            let old =
+                round.checked_sub(2).into_iter().flat_map(|old| (old * rows..(old + 1) * rows).step_by(512));
+            let ranges = old.map(|stays| (job(stays + 1), job(stays + 512)));
+            base.write_durably(&Layer::of(round + 1, new).with_cleared(ranges)).unwrap();
+        }
+        base.db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
+        let bytes = base.db.live_files().unwrap().iter().map(|file| file.size as u64).sum::<u64>();
+        assert!(bytes < ROUNDS * LAYER_BYTES / 2, "{} MiB are left", bytes >> 20);
     }
 }
