@@ -109,6 +109,11 @@ pub(super) fn forget_old(
 ) -> Result<bool, BaseError> {
     let (from, to) =
         (Key::LogAge(Position::MIN, RunId::default()), Key::LogAge(Position::MAX, RunId::default()));
+    // This is asked many times a second while runs are forgotten, and mostly the oldest line stays.
+    let is_old = |(_, row): &(Key, Row)| matches!(row, Row::LogAge(row) if row.at < oldest_kept);
+    if *change.job_log_bytes() <= bytes_max && !change.scan(&from, &to, 1)?.iter().any(is_old) {
+        return Ok(true);
+    }
     for (key, row) in change.scan(&from, &to, budget)? {
         let (Key::LogAge(first, run), Row::LogAge(row)) = (&key, row) else { continue };
         if row.at >= oldest_kept && *change.job_log_bytes() <= bytes_max {

@@ -93,7 +93,8 @@ impl<V> Tasks<V> {
     /// What is within a range, in order.
     fn within(&self, range: Range<TaskId>) -> InOrder<'_, V> {
         let early = walk(&self.early, Some(range.clone()).filter(is_some));
-        InOrder { tasks: self, range, early, first: None, sorted: Vec::new().into_iter(), rest: None }
+        let sorted = Vec::new().into_iter();
+        InOrder { tasks: self, range, early, first: None, sorted, rest: None, together: SORTED_TOGETHER }
     }
 
     /// Whether `is` holds for any of a range: their order does not matter.
@@ -112,7 +113,7 @@ impl<V> Tasks<V> {
     }
 }
 
-/// So many task keys are put in order at a time. Tests are to see it often.
+/// So many task keys are put in order at first. Tests are to see it often.
 const SORTED_TOGETHER: usize = if cfg!(test) { 3 } else { 1_024 };
 
 /// The task keys of a range. Most who walk them look at the first one only, or at a small part, and there are tens of thousands to
@@ -126,6 +127,8 @@ struct InOrder<'a, V> {
     sorted: std::vec::IntoIter<(&'a TaskId, &'a V)>,
     /// What comes after that; none before somebody wants it.
     rest: Option<Vec<(&'a TaskId, &'a V)>>,
+    /// So many of them are sorted next. It grows, since each time all are looked at, and a layer that is written is walked to its end.
+    together: usize,
 }
 
 impl<'a, V> InOrder<'a, V> {
@@ -160,11 +163,14 @@ impl<'a, V> Iterator for InOrder<'a, V> {
                 return Some((first, value));
             }
         }
+        let together = self.together;
+        self.together = together.saturating_mul(8);
         let rest = self.rest();
         let mut next = std::mem::take(rest);
-        if next.len() > SORTED_TOGETHER {
-            next.select_nth_unstable_by_key(SORTED_TOGETHER, |(task, _)| *task);
-            *rest = next.split_off(SORTED_TOGETHER);
+        // Ids that ascend are in order as they came.
+        if next.len() > together && !next.is_sorted_by_key(|(task, _)| *task) {
+            next.select_nth_unstable_by_key(together, |(task, _)| *task);
+            *rest = next.split_off(together);
         }
         next.sort_unstable_by_key(|(task, _)| *task);
         self.sorted = next.into_iter();

@@ -20,12 +20,17 @@ pub(super) fn forget_old(
     most: u64,
     budget: usize,
 ) -> Result<bool, BaseError> {
-    let events = change.scan(&Key::NodeEvent(Position::MIN), &Key::NodeEvent(Position::MAX), budget)?;
+    let (from, to) = (Key::NodeEvent(Position::MIN), Key::NodeEvent(Position::MAX));
+    let is_old = |row: &Row| matches!(row, Row::NodeEvent(event) if event.at < oldest_kept);
+    // This is asked many times a second while runs are forgotten, and mostly the oldest one stays.
+    if *change.node_events() <= most && !change.scan(&from, &to, 1)?.iter().any(|(_, row)| is_old(row)) {
+        return Ok(true);
+    }
+    let events = change.scan(&from, &to, budget)?;
     let all = events.len();
     let mut forgotten = 0;
     for (key, row) in events {
-        let is_old = matches!(&row, Row::NodeEvent(event) if event.at < oldest_kept);
-        if !is_old && *change.node_events() <= most {
+        if !is_old(&row) && *change.node_events() <= most {
             return Ok(true);
         }
         *change.node_events() -= 1;
