@@ -27,7 +27,7 @@ SEED ?= $(shell printf '%d' "0x$$(git rev-parse --short=6 HEAD 2>/dev/null || ec
 # Each cargo finds out itself how many jobs it may have.
 unexport MAKEFLAGS
 
-.PHONY: help claim setup build install package test-package test-git dev demo test test-upgrade test-console test-monitoring test-containers test-sdk lint fix bench bench-e2e bench-failover bench-scale bench-peers bench-long long jepsen planted failpoints fuzz fuzz-http simulation simulation-binary soak hurt
+.PHONY: help claim setup build install package test-package test-git dev demo test test-upgrade test-console test-monitoring test-containers test-sdk lint fix bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long long jepsen planted failpoints fuzz fuzz-http simulation simulation-binary soak hurt
 .DEFAULT_GOAL := help
 
 help: ## lists the verbs
@@ -118,6 +118,9 @@ bench: setup ## the benchmarks; benches/README.md says what they mean
 
 bench-e2e: setup ## a job's whole way: throughput, latency, processor time a job (ARGS="--seconds 10")
 	$(END_TO_END) $(ARGS)
+
+bench-aged: setup ## what lasts, and what jobs wait for, once as many runs are forgotten as end: 5 minutes (ARGS="--rounds 60 --percent 100")
+	$(ROCKS) $(BENCH) --features server --bench aged -- $(ARGS)
 
 bench-failover: setup ## the silence around 50 killed, 20 frozen and 50 stopped leaders (ARGS=)
 	$(ROCKS) $(BENCH) --features server --bench failover -- $(ARGS)

@@ -5,43 +5,30 @@
 //! with a check of every job against the ledger, and with one line of JSON. `--seconds N`, `--callers N`, `--only peak`;
 //! `--only sweep` draws latency against throughput, `--after N` lets so many jobs pass through before anything is measured
 //! (with `--kept N` so many finished runs stay, fewer than by default, and more than are measured, since each is looked up),
-//! `--only calm` goes on for `--minutes N` at 70 % of what can be kept up for long, in which nobody may ask for an election, and
-//! `--only worst` measures the peak with large payloads and among many node groups.
+//! and `--only worst` measures the peak with large payloads and among many node groups.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;
 
 use std::time::Duration;
 
-use raftsman::machine::limits::Limits;
-use stage::clock::monotonic_ns;
 use stage::figures::Times;
 use stage::ledger::{Verdict, verify};
-use stage::load::{Load, PAYLOAD_BYTES, Submitted};
+use stage::load::{CALLERS, Load, PAYLOAD_BYTES, Submitted};
 use stage::starts::Start;
-use stage::usage::{cpu_us, disk_free_bytes, machine_busy_us};
+use stage::usage::{cpu_us, machine_busy_us};
 use stage::writes::Writes;
 use stage::{Stage, TaskTracker, pause};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::MissedTickBehavior;
 
-/// Submits under way at a time; the SDK makes batches of them.
-const CALLERS: usize = 4_000;
 const SECONDS: u64 = 6;
 /// Jobs before the measured ones, so that connections, sessions and allocators are warm.
 const WARM_UP: Duration = Duration::from_millis(1_500);
 /// Unloaded: one job at a time.
 const TRICKLE_JOBS: usize = 1_000;
 const TRICKLE_EVERY: Duration = Duration::from_millis(5);
-/// What a finished job takes on three disks until it expires, at most, the log and compactions included.
-const PASSED_JOB_BYTES: u64 = 3_000;
 /// What `--only` may name; without it there are the first three.
-const PHASES: [&str; 6] = ["unloaded", "peak", "half", "sweep", "calm", "worst"];
-/// How long what can be kept up is measured: the database merges in waves, and 20 s may lie between two of them.
-const SUSTAINED: Duration = Duration::from_secs(60);
-/// How long it must stay calm, at which part of that.
-const CALM_MINUTES: u64 = 30;
-const CALM_PART: f64 = 0.7;
+const PHASES: [&str; 5] = ["unloaded", "peak", "half", "sweep", "worst"];
 /// The payloads of the worst cases up to the largest that is allowed, and how many bytes of them may be under way.
 const PAYLOADS: [usize; 6] = [PAYLOAD_BYTES, 1 << 10, 8 << 10, 64 << 10, 256 << 10, 1 << 20];
 const UNDER_WAY_BYTES: usize = 32 << 20;
@@ -68,7 +55,7 @@ async fn bench() -> anyhow::Result<()> {
     let mut stage = Stage::set().await?;
     let mut right = true;
     let passed = Load::on(&stage.client, "passed");
-    pass(&mut stage, &passed, "passed", callers, after).await?;
+    stage.pass(&passed, "passed", after).await?;
     let mut json = vec![stage::title("end_to_end")];
     if wanted("unloaded") {
         let latency = unloaded(&mut stage).await?;
@@ -100,17 +87,6 @@ async fn bench() -> anyhow::Result<()> {
             json.push(format!("\"sweep\":[{}]", points.collect::<Vec<_>>().join(",")));
         }
     }
-    if only == "calm" {
-        let minutes = stage::option("--minutes", CALM_MINUTES)?;
-        let load = Load::on(&stage.client, "calm");
-        let sustained = sustained(&mut stage, &load, "calm", callers).await?;
-        println!("{sustained:.0} jobs/s can be kept up");
-        let elections = calm(&mut stage, &load, "calm", sustained * CALM_PART, minutes).await?;
-        println!("{elections} elections in {minutes} minutes");
-        right &= elections == 0;
-        json.push(format!("\"sustained_jobs_per_second\":{sustained:.0}"));
-        json.push(format!("\"calm_minutes\":{minutes},\"calm_elections\":{elections}"));
-    }
     if only == "worst" {
         let (curves, worst_is_right) = worst(&mut stage, callers, Duration::from_secs(seconds)).await?;
         right &= worst_is_right;
@@ -138,61 +114,6 @@ async fn finish(
     let starts = tracker.end()?;
     let verdict = verify(&stage.client, group, &submitted, &starts).await?;
     Ok(Run { submitted, starts, verdict })
-}
-
-/// So many callers, each with one submit under way, until the time is over.
-async fn saturate(load: &Load, callers: usize, time: Duration) -> Vec<Submitted> {
-    let end = Instant::now() + time;
-    let mut tasks = JoinSet::new();
-    for _ in 0..callers {
-        let load = load.clone();
-        tasks.spawn(async move {
-            let mut done = Vec::new();
-            while Instant::now() < end {
-                done.push(load.submit().await);
-            }
-            done
-        });
-    }
-    tasks.join_all().await.into_iter().flatten().collect()
-}
-
-/// Lets jobs pass through that are not measured; their rows stay, as those of a cluster that has run for long.
-async fn pass(stage: &mut Stage, load: &Load, group: &str, callers: usize, jobs: u64) -> anyhow::Result<()> {
-    if jobs == 0 {
-        return Ok(());
-    }
-    let (free, needed) = (disk_free_bytes(&std::env::temp_dir())?, jobs * PASSED_JOB_BYTES);
-    anyhow::ensure!(free > needed, "{jobs} jobs may need {needed} bytes of disk, {free} are free");
-    let mut tracker = stage.tasktracker(group)?;
-    let mut tasks = submit_all(load, callers, jobs);
-    let mut beat = tokio::time::interval(Duration::from_secs(10));
-    loop {
-        tokio::select! {
-            _ = beat.tick() => println!("{} of {jobs} jobs have passed", load.made().min(jobs)),
-            task = tasks.join_next() => match task {
-                Some(ended) => ended??,
-                None => break,
-            },
-        }
-    }
-    tracker.drain(load.made())?;
-    Ok(())
-}
-
-/// So many callers until `jobs` are acknowledged.
-fn submit_all(load: &Load, callers: usize, jobs: u64) -> JoinSet<anyhow::Result<()>> {
-    let mut tasks = JoinSet::new();
-    for _ in 0..callers {
-        let load = load.clone();
-        tasks.spawn(async move {
-            while load.made() < jobs {
-                load.submit().await.acked.map_err(anyhow::Error::msg)?;
-            }
-            Ok(())
-        });
-    }
-    tasks
 }
 
 /// One job at a time, one every `every`.
@@ -270,43 +191,6 @@ async fn sweep(stage: &mut Stage, peak: f64, time: Duration) -> anyhow::Result<V
     Ok(curve)
 }
 
-/// The peak of a node group that has as many finished runs as are kept, and forgets one for each that ends. A quarter more have
-/// passed before, so that the database deletes as many rows as it gets.
-async fn sustained(stage: &mut Stage, load: &Load, group: &str, callers: usize) -> anyhow::Result<f64> {
-    pass(stage, load, group, callers, Limits::default().finished_runs_max * 5 / 4).await?;
-    let mut tracker = stage.tasktracker(group)?;
-    let began = monotonic_ns();
-    let jobs = saturate(load, callers, SUSTAINED).await.len() as u64;
-    let took = Duration::from_nanos(tracker.drain(jobs)? - began);
-    Ok(jobs as f64 / took.as_secs_f64())
-}
-
-/// Minute by minute the same rate, each with a TaskTracker of its own; how many elections there were.
-async fn calm(
-    stage: &mut Stage,
-    load: &Load,
-    group: &str,
-    jobs_per_s: f64,
-    minutes: u64,
-) -> anyhow::Result<u64> {
-    let term = |stage: &Stage| stage.client.view().leader.map_or(0, |leader| leader.term);
-    let first = term(stage);
-    println!("{jobs_per_s:.0} jobs/s for {minutes} minutes, term {first}");
-    for minute in 1..=minutes {
-        let mut tracker = stage.tasktracker(group)?;
-        let submitted = load.flow(jobs_per_s, tokio::time::sleep(Duration::from_secs(60))).await;
-        let acknowledged = submitted.iter().filter(|one| one.acked.is_ok()).count();
-        tracker.drain(acknowledged as u64)?;
-        let refused = submitted.len() - acknowledged;
-        let latency = Latency::of(Run { submitted, starts: tracker.end()?, verdict: Verdict::default() });
-        let (term, start) = (term(stage), latency.start);
-        println!(
-            "minute {minute:>3}: {acknowledged} jobs, {refused} refused, term {term}, submit to start {start}"
-        );
-    }
-    Ok(term(stage) - first)
-}
-
 /// The peak far from what is usual: its curve over the size of payloads, and over the number of other node groups.
 async fn worst(stage: &mut Stage, callers: usize, time: Duration) -> anyhow::Result<(Vec<String>, bool)> {
     let (mut of_payloads, mut of_groups, mut right) = (Vec::new(), Vec::new(), true);
@@ -325,7 +209,7 @@ async fn worst(stage: &mut Stage, callers: usize, time: Duration) -> anyhow::Res
         let names: Vec<String> = (others..groups).map(|group| format!("other{group}")).collect();
         if !names.is_empty() {
             let jobs = names.len() as u64;
-            let ended = submit_all(&Load::over(&stage.client, names), callers, jobs).join_all().await;
+            let ended = Load::over(&stage.client, names).submit_all(callers, jobs).join_all().await;
             ended.into_iter().collect::<anyhow::Result<Vec<()>>>()?;
         }
         others = groups;
@@ -448,7 +332,7 @@ async fn peak(
 ) -> anyhow::Result<Peak> {
     // The group's own tracker of each part, so that "all of it is acknowledged" is the tracker's drain.
     let mut tracker = stage.tasktracker("warm-up")?;
-    let warm_up = saturate(&Load::on(&stage.client, "warm-up"), callers, WARM_UP).await;
+    let warm_up = Load::on(&stage.client, "warm-up").saturate(callers, WARM_UP).await;
     tracker.drain(warm_up.len() as u64)?;
     drop(tracker);
     let mut tracker = stage.tasktracker(group)?;
@@ -459,7 +343,7 @@ async fn peak(
     processes.push(("client".into(), std::process::id()));
     let used = || processes.iter().map(|(_, pid)| cpu_us(*pid)).collect::<Result<Vec<_>, _>>();
     let (before, busy_before, written) = (used()?, machine_busy_us()?, stage.writes().await?);
-    let submitted = saturate(&load, callers, time).await;
+    let submitted = load.saturate(callers, time).await;
     let jobs = submitted.len() as u64;
     let drained = tracker.drain(jobs)?;
     let (after, busy, writes) = (used()?, machine_busy_us()? - busy_before, stage.writes().await? - written);

@@ -25,6 +25,8 @@ FIGURES = {
     "unloaded_start_ms.p50": "submit to start, median",
     "half_ack_ms.p50": "the same at half load: acknowledgement",
     "half_start_ms.p50": "the same at half load: start",
+    "aged_100.jobs_per_second": "throughput that lasts",
+    "aged_50.start_ms.p99": "submit to start at half of the peak with old runs, p99",
     "kill_p50_ms": "silence around a killed leader, median",
     "hand_over_p50_ms": "silence around a stopped leader, median",
 }
@@ -80,6 +82,7 @@ def main() -> None:
     parser.add_argument("new")
     parser.add_argument("--end-to-end", metavar="PROGRAM")
     parser.add_argument("--failover", metavar="PROGRAM")
+    parser.add_argument("--aged", metavar="PROGRAM", help="minutes a pair, since a million jobs pass first")
     parser.add_argument("--closed", action="store_true", help="the second asks for TLS and tokens")
     parser.add_argument("--pairs", type=int, default=10)
     parser.add_argument("--seconds", type=int, default=4)
@@ -94,6 +97,7 @@ def measure(given: argparse.Namespace, old: Build, new: Build) -> None:
     benches = [
         (given.end_to_end, ["--seconds", str(given.seconds)]),
         (given.failover, ["--kills", "5", "--stops", "0", "--graceful", "5"]),
+        (given.aged, ["--percent", "100,50"]),
     ]
     pairs: dict[str, list[tuple[float, float]]] = {}
     for number in range(given.pairs):

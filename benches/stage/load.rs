@@ -11,6 +11,8 @@ use tokio::time::Instant;
 
 use super::clock::monotonic_ns;
 
+/// Submits under way at a time; the SDK makes batches of them.
+pub(crate) const CALLERS: usize = 4_000;
 /// Unless told.
 pub(crate) const PAYLOAD_BYTES: usize = 200;
 
@@ -63,13 +65,45 @@ impl Load {
         Submitted { job, at_ns, acked }
     }
 
+    /// So many callers, each with one submit under way, until the time is over.
+    pub(crate) async fn saturate(&self, callers: usize, time: Duration) -> Vec<Submitted> {
+        let end = Instant::now() + time;
+        let mut tasks = JoinSet::new();
+        for _ in 0..callers {
+            let load = self.clone();
+            tasks.spawn(async move {
+                let mut done = Vec::new();
+                while Instant::now() < end {
+                    done.push(load.submit().await);
+                }
+                done
+            });
+        }
+        tasks.join_all().await.into_iter().flatten().collect()
+    }
+
+    /// So many callers until it has made `jobs` in all, and they are acknowledged.
+    pub(crate) fn submit_all(&self, callers: usize, jobs: u64) -> JoinSet<anyhow::Result<()>> {
+        let mut tasks = JoinSet::new();
+        for _ in 0..callers {
+            let load = self.clone();
+            tasks.spawn(async move {
+                while load.made() < jobs {
+                    load.submit().await.acked.map_err(anyhow::Error::msg)?;
+                }
+                Ok(())
+            });
+        }
+        tasks
+    }
+
     /// So many jobs a second, however long each takes, until `stop` is ready.
     pub(crate) async fn flow(&self, jobs_per_s: f64, stop: impl Future<Output = ()>) -> Vec<Submitted> {
         let mut stop = std::pin::pin!(stop);
         let mut beat = tokio::time::interval(Duration::from_millis(1));
         let began = Instant::now();
         let mut tasks = JoinSet::new();
-        let mut made = 0.0;
+        let (mut made, mut done) = (0.0, Vec::new());
         loop {
             tokio::select! {
                 _ = beat.tick() => {}
@@ -80,8 +114,13 @@ impl Load {
                 let load = self.clone();
                 tasks.spawn(async move { load.submit().await });
             }
+            // A task that has ended keeps its kilobytes until it is joined, and fresh memory is slow.
+            done.extend(
+                std::iter::from_fn(|| tasks.try_join_next()).map(|one| one.expect("a submit does not panic")),
+            );
         }
-        tasks.join_all().await
+        done.extend(tasks.join_all().await);
+        done
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod figures;
 pub(crate) mod ledger;
 pub(crate) mod load;
 pub(crate) mod pages;
+pub(crate) mod probe;
 pub(crate) mod process;
 mod roles;
 pub(crate) mod starts;
@@ -25,6 +26,7 @@ use raftsman::{Access, JobClient};
 use tempfile::TempDir;
 use tokio::task::block_in_place;
 
+use load::{CALLERS, Load};
 use process::Process;
 use starts::Start;
 
@@ -40,6 +42,8 @@ const CLOSED: &str = "--closed";
 /// So many finished runs are kept, as after days, and the upgrade of the cluster is finished.
 const KEPT: &str = "--kept";
 
+/// What a finished job takes on three disks until it expires, at most, the log and compactions included.
+const PASSED_JOB_BYTES: u64 = 3_000;
 /// Executions at a time, unless told: what two cores finish in a few round trips.
 const SLOTS: u32 = 4_000;
 /// Below the range from which the system takes ports by itself, so that a restarted JobTracker finds its own free.
@@ -125,6 +129,30 @@ impl Stage {
 }
 
 impl Stage {
+    /// Lets jobs pass through that are not measured, until `load` has made so many; their rows stay, as those of a cluster that has
+    /// run for long.
+    pub(crate) async fn pass(&mut self, load: &Load, group: &str, jobs: u64) -> anyhow::Result<()> {
+        let before = load.made();
+        if jobs <= before {
+            return Ok(());
+        }
+        let (free, needed) = (usage::disk_free_bytes(self.dir.path())?, jobs * PASSED_JOB_BYTES);
+        anyhow::ensure!(free > needed, "{jobs} jobs may need {needed} bytes of disk, {free} are free");
+        let mut tracker = self.tasktracker(group)?;
+        let mut tasks = load.submit_all(CALLERS, jobs);
+        let mut beat = tokio::time::interval(Duration::from_secs(10));
+        loop {
+            tokio::select! {
+                _ = beat.tick() => println!("{} of {jobs} jobs have passed", load.made().min(jobs)),
+                task = tasks.join_next() => match task {
+                    Some(ended) => ended??,
+                    None => break,
+                },
+            }
+        }
+        tracker.drain(load.made() - before).map(drop)
+    }
+
     /// `count` TaskTrackers in one process, in `groups` node groups: `t{first}` and so on, of groups `g{n}`.
     pub(crate) fn crowd(&mut self, first: u32, count: u32, groups: u32) -> anyhow::Result<TaskTracker> {
         self.trackers_made += 1;

@@ -10,6 +10,9 @@ use tokio::net::TcpStream;
 
 use super::clock::monotonic_ns;
 
+/// The tabs of the page of jobs, each of which says how many rows it has.
+const TABS: [&str; 8] = ["WAITING", "READY", "EXECUTING", "CRON", "REPEAT", "SUSPENDED", "FINISHED", "DEAD"];
+
 /// A page by its name, and the paths that it reads.
 #[derive(Clone, Debug)]
 pub(crate) struct Page(pub(crate) &'static str, Vec<String>);
@@ -24,7 +27,18 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
     };
     let jobs = |filter: &str| format!("jobs?page_size=50&{filter}");
     let page = |name, calls: &[&str]| Page(name, calls.iter().map(|call| (*call).to_owned()).collect());
-    let chosen = |name, filter: &str| page(name, &["groups", &jobs(filter)]);
+    // Where the cluster knows no total, the console asks for a hundred rows and counts them: the worst is taken.
+    let count = |queue: &str, filter: &str| match queue {
+        "SUSPENDED" => format!("jobs?page_size=100&states=SUSPENDED&{filter}"),
+        _ => format!("jobs?page_size=100&queue={queue}&{filter}"),
+    };
+    let chosen = |name, tab: &str, filter: &str| {
+        let counts = TABS.map(|queue| count(queue, filter));
+        Page(
+            name,
+            ["groups".to_owned(), jobs(&format!("{tab}&{filter}"))].into_iter().chain(counts).collect(),
+        )
+    };
     let ends = ["succeeded", "failed", "dead", "skipped", "waitP50", "waitP99"];
     let flow =
         ["receiveJobNum", "pushJobNum", "exeSuccessNum", "exeFailedNum", "exeLaterNum", "ready", "runP99"];
@@ -40,19 +54,23 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
                 &format!("{few}&queue=WAITING"),
                 &format!("{few}&queue=FINISHED&states=FAILED&states=DEAD"),
                 &series("", &ends),
+                &count("WAITING", ""),
+                &count("CRON", ""),
+                &count("REPEAT", ""),
+                &count("DEAD", ""),
             ],
         ),
-        chosen("jobs", "newest_first=true"),
-        chosen("jobs by task id", "newest_first=true&task_id_prefix=00000070"),
-        chosen("jobs by state", "newest_first=true&states=SUCCEEDED"),
-        chosen("jobs by kind", "newest_first=true&kind=none"),
-        chosen("finished", "queue=FINISHED"),
-        chosen("finished, succeeded", "queue=FINISHED&states=SUCCEEDED"),
-        chosen("finished by group", "queue=FINISHED&node_group=ran"),
-        chosen("finished by task id", "queue=FINISHED&task_id_prefix=00000070"),
-        chosen("waiting", "queue=WAITING"),
-        chosen("suspended", "states=SUSPENDED&newest_first=true"),
-        chosen("cron", "queue=CRON&newest_first=true"),
+        chosen("jobs", "newest_first=true", ""),
+        chosen("jobs by task id", "newest_first=true", "task_id_prefix=00000070"),
+        chosen("jobs by state", "newest_first=true", "states=SUCCEEDED"),
+        chosen("jobs by kind", "newest_first=true", "kind=none"),
+        chosen("finished", "queue=FINISHED", ""),
+        chosen("finished, succeeded", "queue=FINISHED", "states=SUCCEEDED"),
+        chosen("finished by group", "queue=FINISHED", "node_group=ran"),
+        chosen("finished by task id", "queue=FINISHED", "task_id_prefix=00000070"),
+        chosen("waiting", "queue=WAITING", ""),
+        chosen("suspended", "states=SUSPENDED&newest_first=true", ""),
+        chosen("cron", "queue=CRON&newest_first=true", ""),
         page("dead by error", &["groups", "jobs?queue=DEAD&page_size=1000"]),
         page(
             "job",
@@ -73,6 +91,8 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
         ),
         page("monitoring", &["groups", &series("scope=NODE_GROUP", &flow)]),
         page("alarms", &["alarms"]),
+        page("audit", &["audit?page_size=100"]),
+        page("access", &["access/caller", "access/tokens"]),
         page("feedback", &["feedback", "nodes?type=JOBCLIENT&page_size=200"]),
         page("cluster", &["cluster", "limits", "process"]),
     ]
