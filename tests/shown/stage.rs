@@ -107,7 +107,7 @@ impl Stage {
         }
         if let Some(before) = rules::before(line) {
             let before = self.put_on_stage(before);
-            self.ended(&before, line)?;
+            self.ended(&before, &format!("what comes before {line}"))?;
         }
         let typed = self.put_on_stage(line);
         let end = self.home.path().join("end");
