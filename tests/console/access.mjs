@@ -1,8 +1,7 @@
 // Who may do what: an admin makes tokens in the console, sees them and revokes them.
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { closed } from './cluster.mjs'
-import { axe, open, story, visit } from './reader.mjs'
+import { faultsOf, open, story, visit } from './reader.mjs'
 
 let started
 const cluster = () => (started ??= closed())
@@ -26,11 +25,9 @@ const admin = (name, body) =>
 const rowOf = (page, name) => page.getByRole('table', { name: 'Access' }).getByRole('row').filter({ hasText: name })
 
 async function isAccessible(page) {
-  await page.evaluate(readFileSync(axe, 'utf8'))
   for (const colorScheme of ['light', 'dark']) {
     await page.emulateMedia({ colorScheme })
-    const { violations } = await page.evaluate(() => globalThis.axe.run())
-    assert.deepEqual(violations.flatMap(({ id, nodes }) => nodes.map((node) => `${colorScheme} ${id}: ${node.html}`)), [])
+    assert.deepEqual(await faultsOf(page), [], colorScheme)
   }
 }
 
