@@ -68,19 +68,19 @@ demo: build ## three JobTrackers and two TaskTrackers, real work, killed leaders
 	$(ROCKS) cargo run --release --features server --example demo
 
 # One build of everything.
-test: setup ## all tests that need no other machine, no root and no faults of the kernel
+test: setup ## all tests that need no other machine, no root and no faults of the kernel: 9 minutes after the build
 	$(ROCKS) cargo test -p raftsman -p jepsen-style-tests --features raftsman/server
 	for release in tests/released/*/; do \
 		"$$release"check.sh "$(CARGO_TARGET_DIR)/debug/raftsman" && "$$release"cli-user.sh "$(CARGO_TARGET_DIR)/debug/raftsman" || exit 1; \
 	done
 
-# It takes the packages of `make test`, so that nothing is built twice.
-test-upgrade: build ## holds this checkout to its releases: SDK, protocol, a cluster upgraded and back under load; needs root
+# It names the packages of `make test` and one test, whose dependencies change the features of others: so nothing is built twice.
+test-upgrade: build ## holds this checkout to its releases: SDK, protocol, a cluster upgraded and back under load: 5 minutes; needs root
 	scripts/setup-faults.sh
-	$(ROCKS) cargo build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst
+	$(ROCKS) cargo build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
 	tests/released/test-upgrade.sh $(RAFTSMAN) "$(CARGO_TARGET_DIR)/debug/jst"
 
-test-console: $(if $(BINARY),,build) ## the console in a real browser, at most seven minutes after the build (BINARY=, PARTS="stories pages")
+test-console: $(if $(BINARY),,build) ## the console in a real browser, at most eight minutes after the build (BINARY=, PARTS="stories pages")
 	scripts/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
 test-monitoring: $(if $(BINARY),,build) ## alert rules and dashboard with a real Prometheus, one minute after the build (BINARY=)

@@ -80,7 +80,7 @@ lay_out() {
 # What cargo tells a program that it runs would make build scripts run anew, and everything that needs them.
 unset "${!CARGO_PKG_@}" "${!CARGO_MANIFEST_@}"
 
-say "building $name with all optimisations: about 20 minutes on two cores the first time, half of them in the last step"
+say "building $name with all optimisations: this is the longest build, and its last step says nothing for minutes"
 # With a benchmark cargo names the binary as well.
 built=$(cargo rustc --profile dist --features server "--$kind" "$name" --message-format=json-render-diagnostics \
     -- -C link-arg=-Wl,--emit-relocs \

@@ -121,7 +121,7 @@ build() {
     scratch=$(mktemp -d "$cache/build.XXXXXX")
     trap 'rm -rf "$scratch"' EXIT
     trap 'exit 130' INT TERM
-    say "building RocksDB $version with $compiler: about 4 minutes on two cores, once"
+    say "building RocksDB $version with $compiler: 4 to 7 minutes on two cores, once"
     ask_package
     compile_parts
     mkdir -p "$dir"
