@@ -74,7 +74,12 @@ impl Help {
         if let Some(text) = told(&self.words) {
             // Where a page comes from is of use in a checkout only.
             let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("<!-- made from")).collect();
-            return Ok(writeln!(io::stdout(), "{}", lines.join("\n").trim_end())?);
+            writeln!(io::stdout(), "{}", lines.join("\n").trim_end())?;
+            // A page does not hide the command of its name.
+            if find(&mut command, &self.words).is_none() {
+                return Ok(());
+            }
+            writeln!(io::stdout())?;
         }
         let Some(found) = find(&mut command, &self.words) else {
             let problem =
