@@ -1,8 +1,7 @@
 # The verbs of this repository; `make` alone lists them. Each is a few plain commands that can be typed by hand.
 #
-# What is built lands outside the checkout, so that several checkouts share it. Tests are built in the profile that builds
-# fastest, what runs a cluster in `release`, and what is installed and measured in `dist`, which takes longest to build and
-# least to run.
+# What is built lands outside the checkout, so that several checkouts share it. What runs a cluster is built in `release`, tests
+# on its dependencies, and what is installed and measured in `dist`, which takes longest to build and least to run.
 
 CACHE := $(HOME)/.cache/raftsman
 export CARGO_TARGET_DIR ?= $(CACHE)/target
@@ -13,6 +12,8 @@ export RAFTSMAN_TOOLS ?= $(CACHE)/tools
 # command runs, since before `setup` there are none; ROCKSDB_LIB_DIR and JEMALLOC_OVERRIDE name others.
 ROCKS := ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR="$${ROCKSDB_LIB_DIR:-$$(scripts/rocksdb-cache.sh)}" \
 	JEMALLOC_OVERRIDE="$${JEMALLOC_OVERRIDE:-$$(scripts/jemalloc-cache.sh)}"
+FOR_TESTS := $(ROCKS) scripts/cargo-for-tests.sh
+TESTED := $(CARGO_TARGET_DIR)/tests/release
 BENCH := cargo bench --profile dist
 # Builds and runs it laid out like what `make install` installs.
 END_TO_END = program="$$($(ROCKS) scripts/dist.sh bench end_to_end)" && "$$program"
@@ -68,17 +69,17 @@ demo: build ## three JobTrackers and two TaskTrackers, real work, killed leaders
 	$(ROCKS) cargo run --release --features server --example demo
 
 # One build of everything.
-test: setup ## all tests that need no other machine, no root and no faults of the kernel: 9 minutes after the build
-	$(ROCKS) cargo test -p raftsman -p jepsen-style-tests --features raftsman/server
-	for release in tests/released/*/; do \
-		"$$release"check.sh "$(CARGO_TARGET_DIR)/debug/raftsman" && "$$release"cli-user.sh "$(CARGO_TARGET_DIR)/debug/raftsman" || exit 1; \
+test: setup ## all tests that need no other machine, no root and no faults of the kernel: 9 minutes after the build (ONLY=a part of their names)
+	$(FOR_TESTS) test -p raftsman -p jepsen-style-tests --features raftsman/server $(ONLY)
+	for release in $(if $(ONLY),,tests/released/*/); do \
+		"$$release"check.sh "$(TESTED)/raftsman" && "$$release"cli-user.sh "$(TESTED)/raftsman" || exit 1; \
 	done
 
 # It names the packages of `make test` and one test, whose dependencies change the features of others: so nothing is built twice.
 test-upgrade: build ## holds this checkout to its releases: SDK, protocol, a cluster upgraded and back under load: 5 minutes; needs root
 	scripts/setup-faults.sh
-	$(ROCKS) cargo build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
-	tests/released/test-upgrade.sh $(RAFTSMAN) "$(CARGO_TARGET_DIR)/debug/jst"
+	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
+	tests/released/test-upgrade.sh $(RAFTSMAN) "$(TESTED)/jst"
 
 test-console: $(if $(BINARY),,build) ## the console in a real browser, at most eight minutes after the build (BINARY=, PARTS="stories pages")
 	scripts/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
@@ -96,7 +97,7 @@ test-sdk: $(if $(BINARY),,build) ## all SDKs by the same stories, on a real clus
 EVERYTHING := $(foreach feature,server failpoints planted-bugs simulation fuzzing,--features raftsman/$(feature))
 lint: setup ## formatting, lints, the floors, dependencies, the protocol
 	cargo fmt --all --check
-	$(ROCKS) cargo clippy -p raftsman -p jepsen-style-tests $(EVERYTHING) --all-targets -- -D warnings
+	$(FOR_TESTS) clippy -p raftsman -p jepsen-style-tests $(EVERYTHING) --all-targets -- -D warnings
 	scripts/lint-dependencies.sh
 	scripts/lint-protocol.sh
 	scripts/lint-scripts.sh
@@ -104,10 +105,10 @@ lint: setup ## formatting, lints, the floors, dependencies, the protocol
 	scripts/lint-sdk.sh
 
 fix: setup ## formats, applies what clippy can, and rewrites generated files and snapshots
-	$(ROCKS) cargo clippy --fix --allow-dirty --allow-staged --features server --all-targets
+	$(FOR_TESTS) clippy --fix --allow-dirty --allow-staged --features server --all-targets
 	cargo fmt
 	UPDATE_EXPECT=1 cargo test --no-default-features --features machine
-	UPDATE_EXPECT=1 $(ROCKS) cargo test --features server
+	UPDATE_EXPECT=1 $(FOR_TESTS) test --features server
 
 bench: setup ## the benchmarks; benches/README.md says what they mean
 	$(BENCH) --no-default-features --features machine --bench apply
@@ -144,10 +145,10 @@ long: setup ## the random tests and the crash tests, much longer than in `make t
 
 # In the profile that builds fastest: it is there to fail.
 hurt: build
-	$(ROCKS) cargo build -p raftsman -p jepsen-style-tests --bins \
+	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --bins \
 		--features raftsman/server,raftsman/planted-bugs,raftsman/failpoints,jepsen-style-tests/planted-bugs,jepsen-style-tests/failpoints
 	mkdir -p $(HURT)
-	cp $(CARGO_TARGET_DIR)/debug/raftsman $(CARGO_TARGET_DIR)/debug/jst $(HURT)
+	cp $(TESTED)/raftsman $(TESTED)/jst $(HURT)
 
 # Three minutes of simulation, six of real clusters and failpoints, and two planted bugs. The simulated worlds are the same for
 # each commit, so that one that breaks is the commit's doing; `make simulation FROM=` looks for new ones.

@@ -5,8 +5,9 @@
 # Cargo hands the environment on to all packages, so a ROCKSDB_LIB_DIR spares RocksDB's C++ there as in the checkout. What a
 # CARGO_TARGET_DIR has of the dependencies is taken too; so the binary is built by the profile of the tests, and only started.
 set -euo pipefail
-url=file://$(cd "$(dirname "$0")/.." && git rev-parse --show-toplevel)
-revision=$(git -C "${url#file://}" rev-parse HEAD)
+root=$(cd "$(dirname "$0")/.." && git rev-parse --show-toplevel)
+url=file://$root
+revision=$(git -C "$root" rev-parse HEAD)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
@@ -47,7 +48,7 @@ RUST
 }
 
 binary() {
-    cargo install --quiet --git "$url" --rev "$revision" raftsman --features server --locked --debug --root "$work"
+    "$root/scripts/cargo-for-tests.sh" install --quiet --git "$url" --rev "$revision" raftsman --features server --locked --root "$work"
     "$work/bin/raftsman" dev --once --port 0
 }
 
