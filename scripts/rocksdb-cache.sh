@@ -3,7 +3,7 @@
 #
 # Prints the directory to be given to cargo as ROCKSDB_LIB_DIR (with ROCKSDB_STATIC=1) as the only line on its standard
 # output; everything else goes to standard error. The archive is named by what it depends on: the locked version of
-# librocksdb-sys, its features and the C++ compiler. It is built into a temporary place and renamed, so an interrupted run
+# librocksdb-sys, its features, the recipe and the C++ compiler. It is built into a temporary place and renamed, so an interrupted run
 # leaves nothing that looks complete.
 set -eu
 
@@ -32,7 +32,10 @@ seldom='^rocksdb/((db/blob|options|table/(adaptive|cuckoo|plain)|test_util|tools
 '|monitoring/(in_memory|persistent)'\
 '|table/(external|sst_file_(dumper|reader))'\
 '|util/(auto_tune|io_dispatcher|ribbon))'
-dir=$cache/$version-$features-$compiler
+checksum=rocksdb/util/crc32c.cc
+# It grows when this script makes another library of the same sources.
+recipe=2
+dir=$cache/$version-$features-$recipe-$compiler
 archive=$dir/librocksdb.a
 
 # A package of its own with the workspace's locked versions: cargo then builds RocksDB's package and nothing of ours.
@@ -99,7 +102,7 @@ ask_package() {
 # Four fifths of the time to compile a source of RocksDB go into the headers that it shares with all others. So a few files are
 # compiled that only include the sources; RocksDB keeps them fit for that.
 compile_parts() {
-    sort -u "$scratch/sources" > "$scratch/all"
+    sort -u "$scratch/sources" | grep -v "^$checksum\$" > "$scratch/all"
     (cd "$(cat "$scratch/directory")" && xargs wc -c < "$scratch/all") | grep -v ' total$' | sort -rn \
         | awk -v parts="$parts" -v seldom="$seldom" -v to="$scratch/part" '
             $2 ~ seldom { printf "#include \"%s\"\n", $2 > (to "-seldom.cc"); next }
@@ -111,11 +114,25 @@ compile_parts() {
         level=-O2; [ "{}" != seldom ] || level=-O0
         "$0" $(cat "$1/flags") "$level" -w -c "$1/part-{}.cc" -o "$1/part-{}.o" && echo "rocksdb-cache: part {} of $2 compiled" >&2
         ' "$cxx" "$scratch" "$parts") || fail "RocksDB could not be compiled; the reason is above"
-    # Of what several parts have, the first one counts, and that is never the one that was not optimised.
+    compile_checksum || fail "RocksDB's checksum could not be compiled; the reason is above"
+    # Of what several parts have, the first one counts, and that is never one that was not optimised, or is for some processors only.
     # One word a part, on purpose.
     # shellcheck disable=SC2046
-    "${LD:-ld}" -r -o "$scratch/rocksdb.o" $(seq -f "$scratch/part-%.0f.o" "$parts") "$scratch/part-seldom.o"
+    "${LD:-ld}" -r -o "$scratch/rocksdb.o" $(seq -f "$scratch/part-%.0f.o" "$parts") "$scratch/part-seldom.o" "$scratch"/checksum-*.o
 }
+
+# rocksdb-checksum.cc says why it is compiled twice. The flags are many words, on purpose.
+# shellcheck disable=SC2046
+compile_checksum() (
+    cd "$(cat "$scratch/directory")"
+    set -- "$cxx" $(cat "$scratch/flags") -O2 -w -c
+    case $("$cxx" -dumpmachine) in
+        x86_64-*)
+            "$@" "$root/scripts/rocksdb-checksum.cc" -o "$scratch/checksum-1.o" \
+                && "$@" -msse4.2 -mpclmul -DROCKSDB_NAMESPACE=rocksdb_sse42 "$checksum" -o "$scratch/checksum-2.o" ;;
+        *) "$@" "$checksum" -o "$scratch/checksum-1.o" ;;
+    esac
+)
 
 build() {
     scratch=$(mktemp -d "$cache/build.XXXXXX")
