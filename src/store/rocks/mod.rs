@@ -1,4 +1,4 @@
-//! The state's tables in RocksDB: one column family, no write-ahead log.
+//! The state's tables in RocksDB: one column family, and no write-ahead log but for what is [gone](gone).
 //!
 //! A batch is durable only when the memtable that took it was flushed; until then the Raft log has it. One batch is never
 //! parted, since with one column family a flush takes whole batches in their order. A large layer takes no memtable: see
@@ -28,6 +28,7 @@ use crate::machine::{Base, BaseError, Layer, RawRow, Told};
 use crate::process::FileShares;
 
 use frozen::Frozen;
+use gone::Gone;
 use log::RocksLog;
 use many::get_many;
 use tables::Incoming;
@@ -99,6 +100,8 @@ pub struct RocksBase {
     /// For single rows. Making it anew takes about as long as such a look.
     reading: ReadOptions,
     incoming: Mutex<Incoming>,
+    /// Held by whoever flushes the memtable beside the one who writes layers.
+    gone: Mutex<Gone>,
     /// Shared with whoever reads the rows of an earlier moment.
     readers: Arc<()>,
     dir: OwnedDir,
@@ -125,7 +128,19 @@ impl RocksBase {
     fn of(db: DB, options: Options, incoming: Incoming, dir: &Path) -> RocksBase {
         let (reading, incoming) = (ReadOptions::default(), Mutex::new(incoming));
         let (readers, dir) = (Arc::default(), OwnedDir::kept(dir.to_owned()));
-        RocksBase { db, options, reading, incoming, readers, dir }
+        RocksBase { db, options, reading, incoming, gone: Mutex::default(), readers, dir }
+    }
+
+    /// Gives back the files of which nothing is left since a layer came; what it cannot now goes with the next one.
+    fn give_back(&self, layer: &Layer) -> Result<(), BaseError> {
+        let Some(mut gone) = self.gone.try_lock() else { return Ok(()) };
+        let empty = gone.after(&self.db, &layer.cleared().collect::<Vec<_>>())?;
+        if empty.is_empty() {
+            return Ok(());
+        }
+        gone::cover(&self.db, &empty)?;
+        // Whoever reads the rows of a moment before that may still need the files.
+        if Arc::strong_count(&self.readers) == 1 { gone::give_back(&self.db, empty) } else { Ok(()) }
     }
 
     /// For keys and rows that are no machine's.
@@ -179,10 +194,8 @@ impl StateEngine for RocksBase {
     fn write_durably(&self, layer: &Layer) -> Result<(), BaseError> {
         // What is in memory is older, and must not be durable later.
         self.flush()?;
-        let mut incoming = self.incoming.lock();
-        incoming.add(&self.db, &self.options, layer)?;
-        // Whoever reads the rows of a moment before may still want those that are gone.
-        if Arc::strong_count(&self.readers) == 1 { incoming.give_back(&self.db) } else { Ok(()) }
+        self.incoming.lock().add(&self.db, &self.options, layer)?;
+        self.give_back(layer)
     }
 
     fn flush(&self) -> Result<(), BaseError> {
@@ -206,6 +219,7 @@ impl StateEngine for RocksBase {
 
     /// Tables are linked, not copied.
     fn checkpoint(&self, to: &Path) -> Result<(), BaseError> {
+        let _flushing = self.gone.lock();
         Checkpoint::new(&self.db).and_then(|checkpoint| checkpoint.create_checkpoint(to)).map_err(failed)
     }
 
@@ -246,10 +260,12 @@ impl Base for RocksBase {
 
     fn some(&self, from: &[u8], to: &[u8], limit: usize, tell: &mut Told<'_>) -> Result<(), BaseError> {
         if from >= to {
-            Ok(())
-        } else {
-            tell_rows(self.db.raw_iterator_opt(range(from, to)), from, limit, tell)
+            return Ok(());
         }
+        let mut options = range(from, to);
+        // They are about to be forgotten, and would push out of the cache what is still wanted.
+        options.fill_cache(false);
+        tell_rows(self.db.raw_iterator_opt(options), from, limit, tell)
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter};
 
 use super::failed;
-use super::gone::{Gone, Range};
+use super::gone::Range;
 use crate::machine::{BaseError, Layer};
 use crate::store::files::remove_dir;
 
@@ -30,8 +30,6 @@ pub(super) struct Incoming {
     dir: PathBuf,
     /// The last key that was new in each table with files of its own, since the database was opened.
     last: BTreeMap<u8, Vec<u8>>,
-    /// By tables.
-    gone: BTreeMap<u8, Gone>,
     /// Where the last range of each table began.
     last_cleared: BTreeMap<u8, Vec<u8>>,
 }
@@ -49,12 +47,7 @@ enum Part {
 impl Incoming {
     /// For the database in `dir`.
     pub(super) fn below(dir: &Path) -> Incoming {
-        Incoming {
-            dir: dir.join(DIR),
-            last: BTreeMap::new(),
-            gone: BTreeMap::new(),
-            last_cleared: BTreeMap::new(),
-        }
+        Incoming { dir: dir.join(DIR), last: BTreeMap::new(), last_cleared: BTreeMap::new() }
     }
 
     /// Removes what a crash left, while nobody else has the database open.
@@ -65,7 +58,7 @@ impl Incoming {
     /// Adds all of a layer or, after a crash, nothing. It is durable then.
     pub(super) fn add(&mut self, db: &DB, options: &Options, layer: &Layer) -> Result<(), BaseError> {
         fs::create_dir_all(&self.dir).map_err(|error| BaseError::Storage(error.to_string()))?;
-        let files = self.write(db, options, layer)?;
+        let files = self.write(options, layer)?;
         if files.is_empty() {
             return Ok(());
         }
@@ -74,13 +67,8 @@ impl Incoming {
         db.ingest_external_file_opts(&moved, files).map_err(failed)
     }
 
-    /// Gives back files of which nothing is left.
-    pub(super) fn give_back(&self, db: &DB) -> Result<(), BaseError> {
-        self.gone.values().try_for_each(|gone| gone.give_back(db))
-    }
-
-    fn write(&mut self, db: &DB, options: &Options, layer: &Layer) -> Result<Vec<PathBuf>, BaseError> {
-        let mut cleared = self.cleared(db, layer)?.into_iter().peekable();
+    fn write(&mut self, options: &Options, layer: &Layer) -> Result<Vec<PathBuf>, BaseError> {
+        let mut cleared = self.cleared(layer).into_iter().peekable();
         let mut files = Files::new(options, self.dir.clone());
         let (mut table, mut has_own_files) = (0, false);
         layer.each_encoded(|key, row| {
@@ -109,24 +97,17 @@ impl Incoming {
     }
 
     /// What goes in ranges, table by table, each in the order in which they begin.
-    fn cleared(&mut self, db: &DB, layer: &Layer) -> Result<Vec<Vec<Range>>, BaseError> {
-        self.gone.values_mut().for_each(Gone::go_on);
+    fn cleared(&mut self, layer: &Layer) -> Vec<Vec<Range>> {
         let mut by_table = BTreeMap::<u8, Vec<Range>>::new();
-        for range in layer.cleared() {
-            let table = range.0[0];
-            let gone = self.gone.entry(table).or_default();
-            by_table.entry(table).or_default().extend(gone.add((db, layer), range)?);
-        }
+        layer.cleared().for_each(|range| by_table.entry(range.0[0]).or_default().push(range));
         for (table, ranges) in &mut by_table {
-            ranges.extend(self.gone.get(table).and_then(Gone::range));
-            ranges.sort_unstable();
             let Some((last, _)) = ranges.last() else { continue };
             if let Some(before) = self.last_cleared.insert(*table, last.clone()) {
                 ranges.push(nothing_after(before));
                 ranges.sort_unstable();
             }
         }
-        Ok(by_table.into_values().filter(|ranges| !ranges.is_empty()).collect())
+        by_table.into_values().collect()
     }
 
     /// Where a row of a table with files of its own belongs that comes after one of `part`.
@@ -221,8 +202,8 @@ mod tests {
     use super::super::RocksBase;
     use super::*;
     use crate::domain::{JobId, Position};
-    use crate::machine::Key;
     use crate::machine::row::Row;
+    use crate::machine::{Base as _, Key};
     use crate::store::engine::StateEngine as _;
 
     const LOWEST_LEVEL: i32 = 6;
@@ -249,6 +230,42 @@ mod tests {
             let first_new = Some(job(round * rows).to_bytes());
             let file = base.db.live_files().unwrap().into_iter().find(|file| file.start_key == first_new);
             assert_eq!(file.map(|file| file.level), Some(LOWEST_LEVEL), "round {round}");
+        }
+    }
+
+    #[test]
+    fn files_go_unread_though_runs_end_out_of_their_order_and_no_row_comes_back() {
+        const ROUNDS: u64 = 12;
+        const STAYS: u64 = 7;
+        let dir = tempfile::tempdir().unwrap();
+        let base = RocksBase::open(dir.path()).unwrap();
+        base.db.set_options(&[("disable_auto_compactions", "true")]).unwrap();
+        let rows = OWN_FILES_ROWS as u64;
+        let row = || Row::Mark(std::iter::repeat_with(|| fastrand::u8(..)).take(100).collect());
+        // Where forgetting has come to, in the middle of a file. A row before that goes a layer later.
+        let front = |round: u64| (round * rows).saturating_sub(5 * rows / 2).max(STAYS + 1);
+        let late = |round: u64| front(round) - 20;
+        for round in 0..ROUNDS {
+            let new = (round * rows..(round + 1) * rows).map(|number| (job(number), Some(row())));
+            let ranges =
+                (round > 2).then(|| [(front(round - 1), late(round)), (late(round) + 1, front(round))]);
+            let layer = Layer::of(round + 1, new.chain((round > 3).then(|| (job(late(round - 1)), None))));
+            let ranges = ranges.into_iter().flatten().map(|(from, to)| (job(from), job(to)));
+            base.write_durably(&layer.with_cleared(ranges)).unwrap();
+        }
+        let large = base.db.live_files().unwrap().iter().filter(|file| file.size > 100 << 10).count();
+        assert!(large <= 5, "{large} of {ROUNDS} files are left");
+        // What a crash leaves: the memtable is not flushed.
+        let crashed = tempfile::tempdir().unwrap();
+        for file in fs::read_dir(dir.path()).unwrap().flatten().filter(|file| file.path().is_file()) {
+            // What is given back may be removed just now.
+            let _ = fs::copy(file.path(), crashed.path().join(file.file_name()));
+        }
+        let left = (0..=STAYS).chain([late(ROUNDS - 1)]).chain(front(ROUNDS - 1)..ROUNDS * rows);
+        let left: Vec<Vec<u8>> = left.map(|number| job(number).to_bytes()).collect();
+        for base in [base, RocksBase::open(crashed.path()).unwrap()] {
+            let found = base.scan(&job(0).to_bytes(), &job(ROUNDS * rows).to_bytes(), usize::MAX).unwrap();
+            assert!(found.iter().map(|(key, _)| key).eq(&left), "{} rows for {}", found.len(), left.len());
         }
     }
 
