@@ -170,7 +170,7 @@ impl Dev {
             return Ok(());
         }
         if self.demo {
-            demo::start(&client).await?;
+            demo::start(&client, &everything.nodes[0].tracker).await?;
         }
         tell(try_this(&everything.nodes))?;
         std::future::pending().await

@@ -7,11 +7,24 @@ use super::JobTracker;
 use super::leader::Lane;
 use crate::domain::{Identity, Millis};
 use crate::machine::Command;
-use crate::machine::command::{JobTrackerSample, Stats};
-use crate::machine::stats::{JobTrackerStats, ProcessStats};
+use crate::machine::command::{GroupSample, JobTrackerSample, Stats};
+use crate::machine::stats::{JobTrackerStats, ProcessStats, SAMPLES_MAX};
 
 /// A row that finds no leader in this time is lost: the next one comes in a minute.
 const TOLD_WITHIN: Duration = Duration::from_secs(20);
+
+impl JobTracker {
+    /// Gives the series of the node groups a first point without waiting for the minute's end, for the demo's charts.
+    pub async fn begin_series(&self) {
+        let depths = self.look(|machine| machine.tables().depths()).unwrap_or_default();
+        let samples = depths.into_iter().take(SAMPLES_MAX);
+        let groups = samples.map(|(group, depth)| GroupSample::of(group, self.now(), &depth)).collect();
+        let command = Command::Stats(Stats { groups, ..Stats::default() });
+        if let Err(error) = self.command(Lane::Log, command, TOLD_WITHIN).await {
+            tracing::debug!(%error, "the series begin at the minute's end");
+        }
+    }
+}
 
 /// Runs until the node stops; at once over where there is no process to tell of.
 pub(super) async fn tell(tracker: JobTracker) {

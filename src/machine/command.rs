@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::alarm::{AlarmNews, AlarmReading};
 use super::audit::Note;
+use super::depth::Depth;
 use super::limits::Limits;
 use super::stats::{Histogram, JobTrackerStats, TrackerStats};
 use super::token::SetToken;
@@ -378,6 +379,22 @@ pub struct GroupSample {
     pub wait: Histogram,
     pub run: Histogram,
     pub cron_lateness: Histogram,
+}
+
+impl GroupSample {
+    /// Its queues as they are `now`, and no spans.
+    pub fn of(node_group: NodeGroup, now: Timestamp, depth: &Depth) -> GroupSample {
+        GroupSample {
+            node_group,
+            waiting: depth.waiting,
+            ready: depth.ready,
+            executing: depth.executing,
+            oldest_ready: depth.ready_since.map_or(Millis::ZERO, |since| now.since(since)),
+            wait: Histogram::default(),
+            run: Histogram::default(),
+            cron_lateness: Histogram::default(),
+        }
+    }
 }
 
 /// What a TaskTracker tells of a minute, perhaps of one in which nobody heard it.

@@ -3,11 +3,8 @@ import { story } from './reader.mjs'
 import { until } from './until.mjs'
 
 const ROW = 'tbody tr'
-/**
- * Each page, and what it has when it has something to show. Two are not here: Monitoring has nothing before a minute is over, and
- * Access no token where nobody is asked for one.
- */
-const SHOWN = { Overview: '.short li', Jobs: ROW, 'Node groups': ROW, TaskTrackers: ROW, 'Job log': '.entry', Audit: ROW, Cluster: ROW, Feedback: ROW, Alarms: ROW }
+/** Each page, and what it has when it has something to show. */
+const SHOWN = { Overview: '.short li', Jobs: ROW, 'Node groups': ROW, TaskTrackers: ROW, 'Job log': '.entry', Audit: ROW, Cluster: ROW, Feedback: ROW, Alarms: ROW, Access: ROW, Monitoring: '.charts' }
 
 story('the demo gives the pages something to show', async ({ page, click }) => {
   for (const [name, something] of Object.entries(SHOWN)) {

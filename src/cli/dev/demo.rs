@@ -6,13 +6,16 @@ use crate::cli::failure::Outcome;
 use crate::cli::job::NODE_GROUP_DEFAULT;
 use crate::cli::output::tell;
 use crate::client::{Act, JobClient, JobRef, Retry, Submit, SubmitOutcome};
-
+use crate::domain::Millis;
+use crate::jobtracker::JobTracker;
+use crate::wire::pb::access_service_client::AccessServiceClient;
+use crate::wire::{duration, pb};
 /// Told by its steps, so that somebody who looks sees it execute and its log grow.
 const SLOW: &str = "for part in $(seq 1 12); do echo \"part $part of 12 is imported\"; sleep 1.5; done";
 const BROKEN: &str = "echo 'the warehouse does not answer: connection refused' >&2; exit 1";
 
 /// Something that keeps happening, and one of each thing that may happen to a job.
-pub(super) async fn start(client: &JobClient) -> Outcome {
+pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> Outcome {
     let heartbeat = client.submit_raw("sh", "date").task_id("demo-every-10s").cron("*/10 * * * * ?", "UTC");
     let heartbeat = heartbeat.await?;
     for submit in others(client) {
@@ -23,6 +26,8 @@ pub(super) async fn start(client: &JobClient) -> Outcome {
             Act::on(JobRef::task(NODE_GROUP_DEFAULT, "demo-suspended")).because("waits for the new disk"),
         )
         .await?;
+    make_token(client).await;
+    tracker.begin_series().await;
     let what = match heartbeat.outcome() {
         SubmitOutcome::Accepted => "runs every 10 s",
         SubmitOutcome::Exists | SubmitOutcome::Replaced | SubmitOutcome::SavedLocally => {
@@ -31,6 +36,22 @@ pub(super) async fn start(client: &JobClient) -> Outcome {
     };
     tell(format_args!("job {} (task id demo-every-10s) {what}", heartbeat.id()))?;
     Ok(())
+}
+
+/// One whose secret nobody gets, and one only however often a kept cluster starts within its day.
+async fn make_token(client: &JobClient) {
+    let request = pb::CreateTokenRequest {
+        name: "demo-dashboard".into(),
+        role: pb::Role::Viewer.into(),
+        lifetime: Some(duration(Millis::from_secs(24 * 3600))),
+        idempotency: Some(pb::Idempotency { request_id: "demo-token".into(), ..Default::default() }),
+        ..Default::default()
+    };
+    let call = async |via, request| AccessServiceClient::new(via).create_token(request).await;
+    // Kept data may be of a release that has no tokens.
+    if let Err(error) = client.call(request, call).await {
+        tracing::debug!(%error, "the demo shows no token");
+    }
 }
 
 fn others(client: &JobClient) -> Vec<Submit> {

@@ -9,7 +9,7 @@ use crate::machine::command::{GroupSample, Stats};
 use crate::machine::reply::Push;
 use crate::machine::row::{GroupRow, Row};
 use crate::machine::stats::{Histogram, SAMPLES_MAX};
-use crate::machine::{BaseError, Depth, Key, Machine};
+use crate::machine::{BaseError, Key, Machine};
 
 /// Groups of which spans are gathered between two samples; of more, counters alone are told.
 const GROUPS_MAX: usize = 4096;
@@ -92,30 +92,14 @@ impl Gathered {
             let counts = GroupRow { kept: 0, ..*counts };
             let is_quiet = self.told.get(&group) == Some(&counts);
             if spans.is_some() || depth.is_some() || !is_quiet {
-                samples.push(sample(
-                    group.clone(),
-                    now,
-                    depth.unwrap_or_default(),
-                    spans.unwrap_or_default(),
-                ));
+                let Spans { wait, run, cron_lateness } = spans.unwrap_or_default();
+                let sample = GroupSample::of(group.clone(), now, &depth.unwrap_or_default());
+                samples.push(GroupSample { wait, run, cron_lateness, ..sample });
                 self.told.insert(group, counts);
             }
         }
         self.spans.clear();
         let stats = |groups: &[GroupSample]| Stats { groups: groups.to_vec(), ..Stats::default() };
         Ok(samples.chunks(SAMPLES_MAX).map(stats).collect())
-    }
-}
-
-fn sample(node_group: NodeGroup, now: Timestamp, depth: Depth, spans: Spans) -> GroupSample {
-    GroupSample {
-        node_group,
-        waiting: depth.waiting,
-        ready: depth.ready,
-        executing: depth.executing,
-        oldest_ready: depth.ready_since.map_or(Millis::ZERO, |since| now.since(since)),
-        wait: spans.wait,
-        run: spans.run,
-        cron_lateness: spans.cron_lateness,
     }
 }
