@@ -19,6 +19,10 @@ const NAME_CHARS_MAX: usize = 64;
 const SUBJECT_CHARS_MAX: usize = 2 * NAME_CHARS_MAX + 1;
 
 fn check(field: &'static str, text: &str, chars_max: usize) -> Result<(), FieldError> {
+    // Most are plain ASCII, and each key that is read from disk comes by here.
+    if (1..=chars_max).contains(&text.len()) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        return Ok(());
+    }
     if text.is_empty() {
         return Err(FieldError::new(field, format!("is empty; give 1 to {chars_max} printable characters")));
     }
@@ -155,6 +159,7 @@ mod tests {
         let problem = |text: &str| TaskId::new(text).expect_err("must be refused").to_string();
         assert_eq!(problem(""), "task_id: is empty; give 1 to 64 printable characters");
         assert_eq!(problem("a\nb"), "task_id: contains '\\n'; only printable characters are allowed");
+        assert_eq!(problem("a\x7f"), "task_id: contains '\\u{7f}'; only printable characters are allowed");
         assert_eq!(problem(&"x".repeat(65)), "task_id: has 65 characters; at most 64 are allowed");
     }
 }

@@ -220,6 +220,12 @@ impl Key {
         (from, to)
     }
 
+    /// The task id of a task key whose first `group_bytes` are those of [`Key::task_keys`].
+    pub(super) fn task_id_of(bytes: &[u8], group_bytes: usize) -> Option<TaskId> {
+        let mut rest = Reader(bytes.get(group_bytes..)?);
+        TaskId::new(rest.name()?).ok().filter(|_| rest.0.is_empty())
+    }
+
     /// The task keys of a group, up to but without the second key.
     pub(super) fn task_keys_of(group: &NodeGroup) -> (Key, Key) {
         let key = |task| Key::TaskKey(group.clone(), TaskId::new(task).expect("it is printable"));

@@ -41,14 +41,18 @@ struct Tasks<V> {
     /// A few that are before the first all the same, and came later. One of them alone would make whoever forgets old ones look
     /// through all that are new.
     early: BTreeMap<TaskId, V>,
+    is_settled: bool,
 }
+
+/// When there are so many, the first half of them becomes early ones: some that are old may have come before all new ones.
+const SETTLED_AT: usize = if cfg!(test) { 6 } else { 1_024 };
 
 /// Where there are more of them, ids come in no order, or too many old ones go one by one. Tests are to see it often.
 const EARLY_MAX: usize = if cfg!(test) { 4 } else { 4_096 };
 
 impl<V> Default for Tasks<V> {
     fn default() -> Tasks<V> {
-        Tasks { by_id: IndexMap::default(), ends: None, early: BTreeMap::new() }
+        Tasks { by_id: IndexMap::default(), ends: None, early: BTreeMap::new(), is_settled: false }
     }
 }
 
@@ -80,6 +84,18 @@ impl<V> Tasks<V> {
             None => self.ends = Some((task.clone(), task.clone())),
         }
         in_hash(self.by_id.entry(task), new);
+        if !self.is_settled && self.by_id.len() >= SETTLED_AT {
+            self.settle();
+        }
+    }
+
+    fn settle(&mut self) {
+        self.is_settled = true;
+        self.by_id.sort_unstable_keys();
+        self.early.extend(self.by_id.drain(..SETTLED_AT / 2));
+        if let (Some((first, _)), Some((least, _))) = (&mut self.ends, self.by_id.first()) {
+            *first = least.clone();
+        }
     }
 
     fn take_in_early(&mut self) {
@@ -445,6 +461,13 @@ mod tests {
             (0..32_u8).prop_map(Bound::Included),
             (0..32_u8).prop_map(Bound::Excluded),
         ]
+    }
+
+    #[test]
+    fn who_forgets_old_task_keys_looks_at_no_new_ones_though_an_old_one_came_first() {
+        let mut tasks = Tasks::default();
+        [1].into_iter().chain(50..70).for_each(|number| tasks.replace(task(number), |_| Some(())));
+        assert!(tasks.is_outside(&(Bound::Included(task(0)), Bound::Excluded(task(10)))));
     }
 
     proptest! {

@@ -109,30 +109,9 @@ impl Layer {
         self.cleared.iter().map(|(from, to)| (from.to_bytes(), to.to_bytes()))
     }
 
-    /// Whether it has rows of a range, given by keys of one table.
-    pub fn puts_some(&self, from: &[u8], to: &[u8]) -> bool {
-        let (Some(from), Some(to)) = (Key::from_bytes(from), Key::from_bytes(to)) else { return true };
-        let mut slots = self.rows.range(Bound::Included(&from), &to);
-        slots.any(|(_, slot)| matches!(slot, Slot::Born(_) | Slot::Changed(_)))
-    }
-
-    /// Whether a row goes, by itself.
-    pub fn deletes(&self, key: &[u8]) -> bool {
-        Key::from_bytes(key).is_some_and(|key| self.deletes_row(&key))
-    }
-
-    pub(super) fn deletes_row(&self, key: &Key) -> bool {
-        matches!(self.rows.get(key), Some(Slot::Deleted))
-    }
-
     /// Whether there are rows of a range that the disk has not, or not so.
     pub(super) fn adds_some(&self, from: &Key, to: &Key) -> bool {
         self.rows.any(from, to, |slot| matches!(slot, Slot::Born(_) | Slot::Changed(_)))
-    }
-
-    /// Whether rows of a range went one by one.
-    pub(super) fn deletes_some(&self, from: &Key, to: &Key) -> bool {
-        self.rows.any(from, to, |slot| matches!(slot, Slot::Deleted))
     }
 
     /// What went in ranges.

@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::alarm::{AlarmRow, SilenceRow};
 use super::audit::{AuditRow, AuditSpan};
@@ -15,8 +15,8 @@ use super::reply::{ActAnswer, CancelAnswer, Refusal, SubmitAnswer, UpdateAnswer}
 use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
 use super::token::TokenRow;
 use crate::domain::{
-    Action, BizLogLevel, ClientId, ContentType, ExecutionId, Identity, JobId, JobSpec, JobType, Kind, Millis,
-    NodeGroup, Position, RunId, Schedule, SessionId, TaskId, Timestamp,
+    Action, BizLogLevel, ClientId, ExecutionId, Identity, JobId, JobSpec, JobType, Kind, Millis, NodeGroup,
+    Position, RunId, Schedule, SessionId, TaskId, Timestamp,
 };
 
 /// A value of one of the tables, of the variant that its key says.
@@ -94,8 +94,17 @@ pub(super) type JobFields = (
     Option<(NodeGroup, Timestamp)>,
     u32,
     Timestamp,
-    (TaskId, NodeGroup, Kind, ContentType, BTreeMap<String, String>, i32, Schedule),
+    (TaskId, NodeGroup, Unread, Unread, Vec<(Unread, Unread)>, i32, Schedule),
 );
+
+/// A stored text that is stepped over.
+pub(super) struct Unread;
+
+impl<'de> Deserialize<'de> for Unread {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Unread, D::Error> {
+        <&[u8]>::deserialize(deserializer).map(|_| Unread)
+    }
+}
 
 /// What of a job says whether it is forgotten with its run, and how.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -119,7 +119,7 @@ impl Rows<'_> {
         Scan::forward(self.newest_first(), self.base.as_ref(), from, to)
     }
 
-    /// The parts of a range that are as the disk has them, but for rows that [went one by one](Self::has_gone); none if there are
+    /// The parts of a range that are as the disk has them, but for rows that [went one by one](Self::gone); none if there are
     /// others that the disk has not.
     pub(super) fn left_on_disk(&self, from: &Key, to: &Key) -> Option<Vec<(Key, Key)>> {
         if self.newest_first().any(|layer| layer.adds_some(from, to)) {
@@ -143,14 +143,12 @@ impl Rows<'_> {
         Some(left)
     }
 
-    /// Whether any of a range did.
-    pub(super) fn has_gone_some(&self, from: &Key, to: &Key) -> bool {
-        self.newest_first().any(|layer| layer.deletes_some(from, to))
-    }
-
-    /// Whether a row that the disk has went by itself, and did not come back.
-    pub(super) fn has_gone(&self, key: &Key) -> bool {
-        self.newest_first().any(|layer| layer.deletes_row(key))
+    /// The keys of a range that went by themselves, as the disk has them, in order.
+    pub(super) fn gone(&self, from: &Key, to: &Key) -> Vec<Vec<u8>> {
+        let rows = self.newest_first().flat_map(|layer| layer.range(Bound::Included(from), to));
+        let mut gone: Vec<_> = rows.filter(|(_, row)| row.is_none()).map(|(key, _)| key.to_bytes()).collect();
+        gone.sort_unstable();
+        gone
     }
 
     /// The rows from `from` up to but without `to`, from the last one back. Bounded by whoever takes from it.

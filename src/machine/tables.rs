@@ -175,8 +175,10 @@ pub(super) fn unreadable(key: &Key, error: &CodecError) -> BaseError {
 }
 
 pub(super) fn read_key(key: &[u8]) -> Result<Key, BaseError> {
-    Key::from_bytes(key).ok_or_else(|| BaseError::Corrupt {
-        key: format!("{key:02x?}"),
-        problem: "these bytes are no key of this version".to_owned(),
-    })
+    Key::from_bytes(key).ok_or_else(|| no_key(key))
+}
+
+pub(super) fn no_key(key: &[u8]) -> BaseError {
+    let problem = "these bytes are no key of this version".to_owned();
+    BaseError::Corrupt { key: format!("{key:02x?}"), problem }
 }

@@ -79,7 +79,8 @@ impl IdSet {
     }
 
     /// All of them, in order.
-    pub(in crate::machine) fn iter(&self) -> impl Iterator<Item = u64> {
+    #[cfg(test)]
+    fn iter(&self) -> impl Iterator<Item = u64> {
         self.chunks.iter().flat_map(|(first, chunk)| chunk.ids(*first))
     }
 
@@ -130,38 +131,29 @@ impl IdSet {
         }
     }
 
-    /// Removes ids that are sorted, as far as they are there.
-    pub(super) fn remove(&mut self, mut old: &[u64]) {
-        while let Some(id) = old.first() {
-            let place = self.chunks.range(..=*id).next_back().map(|(first, _)| *first);
-            let Some(first) = place else {
-                let Some(next) = self.chunks.keys().next().copied() else { return };
-                old = &old[old.partition_point(|id| *id < next)..];
-                continue;
-            };
-            let (here, rest) = old.split_at(self.count_up_to_next(place, old));
-            let goes = |id: &u64| here.binary_search(id).is_ok();
-            if self.chunks[&first].ids(first).any(|id| goes(&id)) {
-                let ids: Vec<u64> = self.take(place).filter(|id| !goes(id)).collect();
-                self.put(&ids);
-            }
-            old = rest;
-        }
-    }
-
-    /// Removes all from `from` up to but without `to`.
-    pub(super) fn remove_between(&mut self, from: u64, to: u64) {
-        let first = self.chunks.range(..=from).next_back().map_or(from, |(first, _)| *first);
-        let touched: Vec<u64> = self.chunks.range(first..to).map(|(first, _)| *first).collect();
-        let goes = |id: &u64| (from..to).contains(id);
-        for (place, first) in touched.iter().enumerate() {
-            // What comes before another one that begins within the range ends there.
-            let ends_within = place + 1 < touched.len();
-            if goes(first) && ends_within {
-                self.chunks.remove(first);
-            } else if self.chunks[first].ids(*first).any(|id| goes(&id)) {
-                let ids: Vec<u64> = self.take(Some(*first)).filter(|id| !goes(id)).collect();
-                self.put(&ids);
+    /// Removes all of some ranges, each up to but without its second id; they are sorted and apart. Each chunk is made anew once,
+    /// however many of them it has.
+    pub(super) fn remove_between(&mut self, ranges: &[(u64, u64)]) {
+        let (Some((from, _)), Some((_, to))) = (ranges.first(), ranges.last()) else { return };
+        let first = self.chunks.range(..=from).next_back().map_or(*from, |(first, _)| *first);
+        let touched = self.chunks.range(first..*to).map(|(first, chunk)| (*first, chunk.last));
+        for (first, last) in touched.collect::<Vec<_>>() {
+            let mut ranges = &ranges[ranges.partition_point(|(_, to)| *to <= first)..];
+            match ranges.first() {
+                Some((from, to)) if *from <= first && last < *to => drop(self.chunks.remove(&first)),
+                Some((from, _)) if *from <= last => {
+                    let stays = |id: &u64| {
+                        while let [(_, to), rest @ ..] = ranges
+                            && to <= id
+                        {
+                            ranges = rest;
+                        }
+                        ranges.first().is_none_or(|(from, _)| id < from)
+                    };
+                    let ids: Vec<u64> = self.take(Some(first)).filter(stays).collect();
+                    self.put(&ids);
+                }
+                Some(_) | None => {}
             }
         }
     }
@@ -202,6 +194,7 @@ mod tests {
                 1..12,
             ),
             wide in any::<bool>(),
+            apart in prop_oneof![1_usize..4, 20_usize..200],
         ) {
             // Ids of one entry follow each other, those of two are a million apart.
             let spread = |id: u64| if wide { id << 20 } else { id };
@@ -211,11 +204,13 @@ mod tests {
                 if what < 2 {
                     if what == 0 { set.add(&ids) } else { set.add_all(&IdSet::of_sorted(&ids)) }
                     tree.extend(ids);
-                } else if let (2, Some(from), Some(to)) = (what, ids.first(), ids.last()) {
-                    set.remove_between(*from, *to);
-                    tree.retain(|id| !(from..to).contains(&id));
+                } else if what == 2 {
+                    let ends: Vec<u64> = ids.into_iter().step_by(apart).collect();
+                    let ranges: Vec<(u64, u64)> = ends.chunks_exact(2).map(|ends| (ends[0], ends[1])).collect();
+                    set.remove_between(&ranges);
+                    tree.retain(|id| !ranges.iter().any(|(from, to)| (from..to).contains(&id)));
                 } else {
-                    set.remove(&ids);
+                    set.remove_between(&ids.iter().map(|id| (*id, id + 1)).collect::<Vec<_>>());
                     tree.retain(|id| !ids.contains(id));
                 }
                 prop_assert!(set.iter().eq(tree.iter().copied()));

@@ -152,13 +152,17 @@ impl Signs {
         if self.gone.len() < GONE_MAX && self.cleared.len() < CLEARED_MAX {
             return Ok(());
         }
-        self.gone.sort_unstable();
-        let (gone, cleared) = (std::mem::take(&mut self.gone), std::mem::take(&mut self.cleared));
-        for jobs in self.jobs.values_mut() {
-            let jobs = Arc::make_mut(jobs);
-            jobs.remove(&gone);
-            cleared.iter().for_each(|(from, to)| jobs.remove_between(*from, *to));
-        }
+        let mut ranges = std::mem::take(&mut self.cleared);
+        ranges.extend(std::mem::take(&mut self.gone).into_iter().map(|job| (job, job.saturating_add(1))));
+        ranges.sort_unstable();
+        ranges.dedup_by(|(from, to), (_, end)| {
+            let touches = *from <= *end;
+            if touches {
+                *end = (*end).max(*to);
+            }
+            touches
+        });
+        self.jobs.values_mut().for_each(|jobs| Arc::make_mut(jobs).remove_between(&ranges));
         self.jobs.retain(|_, jobs| !jobs.is_empty());
         for group in std::mem::take(&mut self.shorter) {
             self.forget_ends(base, &group)?;
@@ -179,8 +183,7 @@ impl Signs {
             Some(_) | None => u64::MAX,
         };
         for (_, times) in self.ends.range_mut(all) {
-            let old: Vec<u64> = times.iter().take_while(|at| *at < first).collect();
-            Arc::make_mut(times).remove(&old);
+            Arc::make_mut(times).remove_between(&[(0, first)]);
         }
         Ok(())
     }

@@ -3,15 +3,16 @@
 //! Reads see the command's own writes; the indexes show the state before it. The overlay is taken over as a whole when
 //! the command is done, so a command cannot half-apply.
 
+mod parts;
+
 use std::convert::Infallible;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use super::alarm::{AlarmRow, SilenceRow};
 use super::audit::{AuditRow, AuditSpan};
-use super::base::{BaseError, after};
+use super::base::BaseError;
 use super::before::Before;
-use super::codec::{self, CodecError};
 use super::effect::Effect;
 use super::finished::Finished;
 use super::index::Indexes;
@@ -20,13 +21,11 @@ use super::kept_runs::KeptRuns;
 use super::key::Key;
 use super::limits::{JOB_LINES_MAX, Limits};
 use super::row::{
-    AnswerRow, BodyRow, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, Hold, JobAct, JobHead,
-    JobLogKind, JobLogRow, JobRow, LedgerRow, LiveRun, MetaRow, PeriodicRow, RequestRow, Row, TrackerRow,
-    Why,
+    AnswerRow, BodyRow, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, Hold, JobAct, JobLogKind,
+    JobLogRow, JobRow, LedgerRow, LiveRun, MetaRow, PeriodicRow, RequestRow, Row, TrackerRow, Why,
 };
-use super::scan::Newest;
 use super::stats::GroupStats;
-use super::tables::{Tables, read_key, unreadable};
+use super::tables::Tables;
 use super::token::TokenRow;
 use super::writes::{Write, Writes};
 use crate::domain::{
@@ -241,78 +240,6 @@ impl<'a> Change<'a> {
             rows.extend(row);
         }
         Ok(rows)
-    }
-
-    /// The first `limit` jobs from one id up to but without another, and what says whether they are forgotten with their runs.
-    pub(super) fn job_heads(
-        &self,
-        from: JobId,
-        to: JobId,
-        limit: usize,
-    ) -> Result<Vec<(Key, JobHead)>, BaseError> {
-        let head = |row| if let Row::Job(job) = row { Some(job.head()) } else { None };
-        self.parts_of_rows((&Key::Job(from), &Key::Job(to)), limit, codec::decode_job_head, head)
-    }
-
-    /// The first `limit` task keys of a range, and whose they are.
-    pub(super) fn task_holders(
-        &self,
-        from: &Key,
-        to: &Key,
-        limit: usize,
-    ) -> Result<Vec<(Key, JobId)>, BaseError> {
-        let holder = |row| if let Row::TaskKey(job) = row { Some(job) } else { None };
-        self.parts_of_rows((from, to), limit, codec::decode_task_holder, holder)
-    }
-
-    /// Of many rows a part that is read from disk without the rest, since they mostly lie there side by side.
-    fn parts_of_rows<T>(
-        &self,
-        (from, to): (&Key, &Key),
-        limit: usize,
-        read: impl Fn(&[u8]) -> Result<T, CodecError>,
-        part: impl Fn(Row) -> Option<T>,
-    ) -> Result<Vec<(Key, T)>, BaseError> {
-        if !self.writes.range(from, to).is_empty() {
-            let rows = self.scan(from, to, limit)?.into_iter();
-            return Ok(rows.filter_map(|(key, row)| Some((key, part(row)?))).collect());
-        }
-        let mut parts = Vec::with_capacity(limit);
-        let Some(left) = self.tables.left_on_disk(from, to) else {
-            for row in self.tables.newest(Bound::Included(from), to).take(limit) {
-                let (key, newest) = row?;
-                let part = match newest {
-                    Newest::InLayer(row) => part(row.clone()),
-                    Newest::OnDisk(row) => Some(read(&row).map_err(|error| unreadable(&key, &error))?),
-                };
-                parts.extend(part.map(|part| (key, part)));
-            }
-            return Ok(parts);
-        };
-        let some_went = self.tables.has_gone_some(from, to);
-        for (from, to) in left {
-            let (mut from, to) = (from.to_bytes(), to.to_bytes());
-            while parts.len() < limit {
-                let wanted = limit - parts.len();
-                let (mut told, mut last) = (0, Vec::new());
-                self.tables.base().some(&from, &to, wanted, &mut |bytes, row| {
-                    told += 1;
-                    last.clear();
-                    last.extend_from_slice(bytes);
-                    let key = read_key(bytes)?;
-                    if !(some_went && self.tables.has_gone(&key)) {
-                        let part = read(row).map_err(|error| unreadable(&key, &error))?;
-                        parts.push((key, part));
-                    }
-                    Ok(())
-                })?;
-                if told < wanted {
-                    break;
-                }
-                from = after(last);
-            }
-        }
-        Ok(parts)
     }
 
     fn put(&mut self, key: Key, row: Row) -> Result<(), BaseError> {

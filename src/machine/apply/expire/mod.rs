@@ -169,7 +169,7 @@ impl Forgetting {
                 break;
             }
         }
-        together::clear(change, emptied, None)?;
+        together::clear(change, &emptied, Key::clone, None)?;
         let rest_since = rest_since.map_or_else(|| change.first_finished(group, end), Ok)?;
         change.kept_runs().begin_at(group, rest_since);
         if forgotten > 0 {

@@ -29,8 +29,7 @@ pub(super) fn forget_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Resu
     let jobs = change.job_heads(first.job, end, limit)?;
     let (is_all, mut seen) = (jobs.len() < limit, first.job);
     let (mut neighbours, mut runs) = (Neighbours::default(), runs.into_iter().peekable());
-    for (key, job) in jobs {
-        let Key::Job(id) = key else { continue };
+    for (id, job) in jobs {
         if let Some(obstacle) = obstacles.range(seen..=id).next() {
             neighbours.end_at(change, *obstacle);
         }
@@ -118,27 +117,27 @@ fn forget_task_keys(change: &mut Change<'_>, mut tasks: Vec<Task>) -> Result<(),
 fn forget_keys_of_group(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), BaseError> {
     let key = |(group, task, _): &Task| Key::TaskKey(group.clone(), task.clone());
     let (Some(first), Some(last)) = (tasks.first(), tasks.last()) else { return Ok(()) };
-    let (limit, end) = (2 * tasks.len(), Key::task_keys_of(&last.0).1);
-    let mut known = change.task_holders(&key(first), &key(last), limit)?;
+    let group = &last.0;
+    let (limit, end) = (2 * tasks.len(), Key::task_keys_of(group).1);
+    let mut known = change.task_holders(group, (&key(first), &key(last)), limit)?;
     let is_all = known.len() < limit;
     if is_all {
         // The last one, and what comes after it, which ends the range.
-        known.extend(change.task_holders(&key(last), &end, 2)?);
+        known.extend(change.task_holders(group, (&key(last), &end), 2)?);
     }
-    let (mut tasks, mut neighbours) = (tasks.iter().peekable(), Vec::new());
-    for (key, holder) in known {
-        let Key::TaskKey(_, known) = &key else { continue };
+    let key_of = |(task, _): &(TaskId, JobId)| Key::TaskKey(group.clone(), task.clone());
+    let (mut tasks, mut free_from) = (tasks.iter().peekable(), 0);
+    for (place, one @ (task, holder)) in known.iter().enumerate() {
         let mut is_free = false;
-        while let Some((_, task, job)) = tasks.next_if(|(_, task, _)| task <= known) {
-            is_free |= task == known && *job == holder;
+        while let Some((_, own, job)) = tasks.next_if(|(_, own, _)| own <= task) {
+            is_free |= job == holder && own == task;
         }
-        if is_free {
-            neighbours.push(key);
-        } else {
-            clear(change, std::mem::take(&mut neighbours), Some(&key))?;
+        if !is_free {
+            clear(change, &known[free_from..place], key_of, Some(&key_of(one)))?;
+            free_from = place + 1;
         }
     }
-    clear(change, neighbours, Some(&end).filter(|_| is_all))?;
+    clear(change, &known[free_from..], key_of, Some(&end).filter(|_| is_all))?;
     // Those that lie far apart.
     change.read_ahead(tasks.clone().map(key))?;
     for task in tasks {
@@ -150,14 +149,23 @@ fn forget_keys_of_group(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), B
 }
 
 /// Takes away rows of one table between which there are no others, nor up to `end` if that is known.
-pub(super) fn clear(change: &mut Change<'_>, mut rows: Vec<Key>, end: Option<&Key>) -> Result<(), BaseError> {
-    if rows.len() >= TOGETHER_MIN {
-        let last = if end.is_none() { rows.pop() } else { None };
-        let end = end.or(last.as_ref()).expect("there are some").clone();
-        change.clear(rows.swap_remove(0), end);
-        return last.map_or(Ok(()), |last| change.delete(last));
+pub(super) fn clear<T>(
+    change: &mut Change<'_>,
+    rows: &[T],
+    key: impl Fn(&T) -> Key,
+    end: Option<&Key>,
+) -> Result<(), BaseError> {
+    match (rows, end) {
+        ([first, ..], Some(end)) if rows.len() >= TOGETHER_MIN => {
+            change.clear(key(first), end.clone());
+            Ok(())
+        }
+        ([first, .., last], None) if rows.len() >= TOGETHER_MIN => {
+            change.clear(key(first), key(last));
+            change.delete(key(last))
+        }
+        _ => rows.iter().try_for_each(|row| change.delete(key(row))),
     }
-    rows.into_iter().try_for_each(|key| change.delete(key))
 }
 
 fn next(job: JobId) -> JobId {

@@ -1,0 +1,94 @@
+//! Of thousands of rows that mostly lie side by side on disk, the little that says whether they are forgotten. Everybody waits
+//! while they are read, so the rest of each row stays unread.
+
+use std::ops::Bound;
+
+use super::Change;
+use crate::domain::{JobId, NodeGroup, TaskId};
+use crate::machine::base::{BaseError, after};
+use crate::machine::codec::{self, CodecError};
+use crate::machine::key::Key;
+use crate::machine::row::{JobHead, Row};
+use crate::machine::scan::Newest;
+use crate::machine::tables::{no_key, read_key, unreadable};
+
+impl Change<'_> {
+    /// The first `limit` jobs from one id up to but without another, and what says whether they are forgotten with their runs.
+    pub(in crate::machine) fn job_heads(
+        &self,
+        from: JobId,
+        to: JobId,
+        limit: usize,
+    ) -> Result<Vec<(JobId, JobHead)>, BaseError> {
+        let id = |key: &[u8]| if let Some(Key::Job(id)) = Key::from_bytes(key) { Some(id) } else { None };
+        let head = |row: &Row| if let Row::Job(job) = row { Some(job.head()) } else { None };
+        self.parts_of_rows((&Key::Job(from), &Key::Job(to)), limit, id, (codec::decode_job_head, head))
+    }
+
+    /// The first `limit` task ids of a range within one node group, and whose they are.
+    pub(in crate::machine) fn task_holders(
+        &self,
+        group: &NodeGroup,
+        range: (&Key, &Key),
+        limit: usize,
+    ) -> Result<Vec<(TaskId, JobId)>, BaseError> {
+        let group_bytes = Key::task_keys(group).0.len();
+        let id = |key: &[u8]| Key::task_id_of(key, group_bytes);
+        let holder = |row: &Row| if let Row::TaskKey(job) = row { Some(*job) } else { None };
+        self.parts_of_rows(range, limit, id, (codec::decode_task_holder, holder))
+    }
+
+    /// `id` reads a key; `read` gives the part of a stored row, and `part` that of one in memory.
+    fn parts_of_rows<K, T>(
+        &self,
+        (from, to): (&Key, &Key),
+        limit: usize,
+        id: impl Fn(&[u8]) -> Option<K>,
+        (read, part): (impl Fn(&[u8]) -> Result<T, CodecError>, impl Fn(&Row) -> Option<T>),
+    ) -> Result<Vec<(K, T)>, BaseError> {
+        let in_memory = |key: &Key, row: &Row| Some((id(&key.to_bytes())?, part(row)?));
+        let stored = |key: &[u8], row: &[u8]| match read(row) {
+            Ok(part) => Ok((id(key).ok_or_else(|| no_key(key))?, part)),
+            Err(error) => Err(unreadable(&read_key(key)?, &error)),
+        };
+        if !self.writes.range(from, to).is_empty() {
+            let rows = self.scan(from, to, limit)?;
+            return Ok(rows.iter().filter_map(|(key, row)| in_memory(key, row)).collect());
+        }
+        let mut parts = Vec::with_capacity(limit);
+        let Some(left) = self.tables.left_on_disk(from, to) else {
+            for row in self.tables.newest(Bound::Included(from), to).take(limit) {
+                match row? {
+                    (key, Newest::InLayer(row)) => parts.extend(in_memory(&key, row)),
+                    (key, Newest::OnDisk(row)) => parts.push(stored(&key.to_bytes(), &row)?),
+                }
+            }
+            return Ok(parts);
+        };
+        let gone = self.tables.gone(from, to);
+        let mut gone = gone.iter().map(Vec::as_slice).peekable();
+        for (from, to) in left {
+            let (mut from, to) = (from.to_bytes(), to.to_bytes());
+            while parts.len() < limit {
+                let wanted = limit - parts.len();
+                let (mut told, mut last) = (0, Vec::new());
+                self.tables.base().some(&from, &to, wanted, &mut |key, row| {
+                    told += 1;
+                    if told == wanted {
+                        last = key.to_vec();
+                    }
+                    while gone.next_if(|gone| *gone < key).is_some() {}
+                    if gone.peek() != Some(&key) {
+                        parts.push(stored(key, row)?);
+                    }
+                    Ok(())
+                })?;
+                if told < wanted {
+                    break;
+                }
+                from = after(last);
+            }
+        }
+        Ok(parts)
+    }
+}
