@@ -1,9 +1,12 @@
-//! What one replica's state costs once as many finished runs are forgotten as end: the machine, its layers on their way to
-//! disk, and the database's own work behind them, in processor time a job.
+//! What it costs one replica to forget a run, beside what it costs to run it: the machine, its layers on their way to disk, and the
+//! database's own work behind them, in processor time a job.
 //!
-//! First so many runs end as are kept (`--kept N`), as fast as it goes; then `--rate JOBS_PER_SECOND` for `--seconds N`.
-//! Above what it can do, the rate is what it can do. With `--wave N` so many begin before the first of them ends, as where there
-//! is a backlog.
+//! Two replicas take the same jobs by turns, `--rounds N` times, after so many have ended as are kept (`--kept N`). One forgets a run
+//! for each that ends. The other forgets none, so it does the least that any way to forget could do. `--random-ids` gives task ids
+//! that come in no order.
+//!
+//! With `--hours N` it tells instead what the disk of one replica holds, hour by hour, at 1,000 jobs a second. Its clock runs as fast
+//! as the jobs can be applied.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 #[path = "stage/usage.rs"]
@@ -12,6 +15,7 @@ mod usage;
 #[path = "stage/flow.rs"]
 mod flow;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,14 +23,15 @@ use anyhow::Context as _;
 use futures_util::stream;
 use openraft::storage::RaftStateMachine as _;
 use parking_lot::Mutex;
-use raftsman::domain::{Clock as _, SystemClock};
+use raftsman::domain::{Clock as _, Millis, SystemClock, Timestamp};
 use raftsman::machine::command::{RaiseLevel, SetLimits};
 use raftsman::machine::level;
-use raftsman::machine::limits::{EXPIRE_TOGETHER_MAX, Limits};
+use raftsman::machine::limits::Limits;
 use raftsman::machine::{Command, LogEntry, Reply};
 use raftsman::store::types::{Entry, Payload, log_id};
 use raftsman::store::{
-    Applied, DurableIndex, FlushedIndex, Proposal, RocksEngines, State, StateMachine, StateOptions,
+    Applied, DurableIndex, FlushPolicy, FlushedIndex, Proposal, RocksEngines, State, StateMachine,
+    StateOptions,
 };
 
 use flow::Flow;
@@ -34,118 +39,181 @@ use flow::Flow;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// What an entry has under load.
+/// What an entry has under load, and at 1,000 jobs a second.
 const BATCH: usize = 200;
-const EXECUTING: usize = 2_000;
-const TOLD_EVERY: Duration = Duration::from_secs(10);
+const SMALL_BATCH: usize = 10;
+/// A leader lets so many runs be forgotten at a time.
+const FORGOTTEN_TOGETHER: usize = 1_024;
+/// Some ten layers.
+const TURN_JOBS: u64 = 150_000;
+/// The clock of a replica goes on by a millisecond for each job.
+const HOUR_JOBS: u64 = 3_600_000;
+/// The disk fills and empties in waves, so it is looked at often.
+const LOOKS_AN_HOUR: u64 = 60;
 
 fn main() -> anyhow::Result<()> {
     let option = |name: &str, default: u64| {
         let value = std::env::args().skip_while(|arg| arg != name).nth(1);
         let number = value.map_or(Some(default), |value| value.parse().ok());
-        number.filter(|number| *number > 0).with_context(|| format!("{name} takes a number above 0"))
+        number.with_context(|| format!("{name} takes a number"))
     };
-    let (kept, rate) = (option("--kept", 1_000_000)?, option("--rate", 20_000)?);
-    let (seconds, wave) = (option("--seconds", 60)?, option("--wave", BATCH as u64)?);
-    let mut replica = Replica::open()?;
-    let limits = Limits { finished_runs_max: kept, ..Limits::default() };
-    replica.apply(vec![Command::RaiseLevel(RaiseLevel { to: level::NEWEST })]);
-    replica.apply(vec![Command::SetLimits(SetLimits { limits, instead_of: None })]);
-    let mut flow = Flow::open(BATCH, EXECUTING, |command| replica.apply(vec![command]).remove(0));
-    let mut jobs = 0;
-    while jobs < kept {
-        jobs += replica.pass(&mut flow, 1);
+    let kept = option("--kept", Limits::default().finished_runs_max)?;
+    let has_random_ids = std::env::args().any(|arg| arg == "--random-ids");
+    match option("--hours", 0)? {
+        0 => by_turns(kept, has_random_ids, option("--rounds", 7)?.max(1)),
+        hours => for_hours(kept, has_random_ids, hours),
     }
-    println!("{jobs} finished runs are kept, {} MiB on disk", replica.disk_bytes() >> 20);
-    (0..seconds.div_ceil(TOLD_EVERY.as_secs()))
-        .try_for_each(|_| replica.steadily(&mut flow, rate, wave.div_ceil(BATCH as u64)))
 }
 
-/// One state as a JobTracker has it, without a log before it.
+fn by_turns(kept: u64, has_random_ids: bool, rounds: u64) -> anyhow::Result<()> {
+    // Whose turn it is not must seal no layer for its age.
+    let flush = FlushPolicy { seal_age: Duration::from_secs(3_600), ..FlushPolicy::default() };
+    let mut forgetting = Replica::open(Some(kept), (BATCH, has_random_ids), flush)?;
+    let mut keeping = Replica::open(None, (BATCH, has_random_ids), flush)?;
+    // The first ones that are forgotten lie in files that no later ones resemble.
+    forgetting.pass(kept + 2 * TURN_JOBS);
+    keeping.pass(kept);
+    rest()?;
+    let (mut to_run, mut with_forgetting) = (0.0, 0.0);
+    for _ in 0..rounds {
+        to_run += keeping.turn("keeps all")? / rounds as f64;
+        with_forgetting += forgetting.turn("forgets  ")? / rounds as f64;
+    }
+    let to_forget = with_forgetting - to_run;
+    println!(
+        "to run a job {to_run:.1} us, to forget it {to_forget:.1} us: {:.2} of that",
+        to_forget / to_run
+    );
+    Ok(())
+}
+
+fn for_hours(kept: u64, has_random_ids: bool, hours: u64) -> anyhow::Result<()> {
+    let flush = FlushPolicy::default();
+    let mut replica = Replica::open(Some(kept), (SMALL_BATCH, has_random_ids), flush)?;
+    let layer_jobs = u64::try_from(flush.seal_age.as_millis())?;
+    for hour in 1..=hours {
+        let mut look = || {
+            for _ in 0..HOUR_JOBS / LOOKS_AN_HOUR / layer_jobs {
+                replica.pass(layer_jobs);
+                // A reader has the layer sealed, as its age would.
+                replica.runtime.block_on(replica.state.read_rows(|_| (), |_, ()| ()));
+            }
+            usage::disk_bytes(replica.dir.path()) >> 20
+        };
+        let mut mib: Vec<u64> = (0..LOOKS_AN_HOUR).map(|_| look()).collect();
+        mib.sort_unstable();
+        let mean = mib.iter().sum::<u64>() / LOOKS_AN_HOUR;
+        println!("hour {hour}: {mean} MiB on disk, from {} to {}", mib[0], mib[mib.len() - 1]);
+    }
+    Ok(())
+}
+
+/// Until the threads beside this one have nothing left to do.
+fn rest() -> anyhow::Result<()> {
+    loop {
+        let before = usage::cpu_us(std::process::id())?;
+        #[expect(clippy::disallowed_methods, reason = "nothing tells when the database is idle")]
+        std::thread::sleep(Duration::from_millis(300));
+        if usage::cpu_us(std::process::id())? == before {
+            return Ok(());
+        }
+    }
+}
+
+/// One state as a JobTracker has it, without a log before it, and its jobs.
 struct Replica {
     raft: StateMachine,
     state: State,
+    /// None while its sessions are opened.
+    flow: Option<Flow>,
+    batch: usize,
     /// What the last entry was answered.
     answered: Arc<Mutex<Vec<Reply>>>,
     index: u64,
-    /// Runs that ended since the last `Expire`.
-    unforgotten: usize,
+    now: Timestamp,
+    /// Runs that ended since the last `Expire`; none if all are kept.
+    unforgotten: Option<usize>,
     runtime: tokio::runtime::Runtime,
     dir: tempfile::TempDir,
 }
 
 impl Replica {
-    fn open() -> anyhow::Result<Replica> {
+    fn open(
+        kept: Option<u64>,
+        (batch, has_random_ids): (usize, bool),
+        flush: FlushPolicy,
+    ) -> anyhow::Result<Replica> {
         let dir = tempfile::Builder::new().prefix("raftsman-bench").tempdir()?;
         let answered = Arc::new(Mutex::new(Vec::new()));
         let answers = Arc::clone(&answered);
         let on_applied = Arc::new(move |applied: &Applied| *answers.lock() = applied.replies.clone());
-        let options = StateOptions { on_applied, ..StateOptions::production() };
+        let options = StateOptions { on_applied, flush, ..StateOptions::production() };
         let (log, durable) = (Arc::new(FlushedIndex::everything()), Arc::new(DurableIndex::default()));
         let state = State::open(dir.path(), Arc::new(RocksEngines), log, durable, options)?;
-        let runtime = tokio::runtime::Builder::new_current_thread().build()?;
-        Ok(Replica { raft: state.state_machine(), state, answered, index: 0, unforgotten: 0, runtime, dir })
+        let mut replica = Replica {
+            raft: state.state_machine(),
+            state,
+            flow: None,
+            batch,
+            answered,
+            index: 0,
+            now: SystemClock.wall(),
+            unforgotten: kept.map(|_| 0),
+            runtime: tokio::runtime::Builder::new_current_thread().build()?,
+            dir,
+        };
+        replica.apply(vec![Command::RaiseLevel(RaiseLevel { to: level::NEWEST })]);
+        if let Some(finished_runs_max) = kept {
+            let limits = Limits { finished_runs_max, ..Limits::default() };
+            replica.apply(vec![Command::SetLimits(SetLimits { limits, instead_of: None })]);
+        }
+        let flow = Flow::open(batch, 10 * batch, |command| replica.apply(vec![command]).remove(0));
+        replica.flow = Some(flow.with_random_ids(has_random_ids));
+        Ok(replica)
     }
 
     fn apply(&mut self, commands: Vec<Command>) -> Vec<Reply> {
         self.index += 1;
-        let payload = Payload::Normal(Proposal::new(LogEntry { at: SystemClock.wall(), commands }));
+        let payload = Payload::Normal(Proposal::new(LogEntry { at: self.now, commands }));
         let entry = Entry { log_id: log_id(1, self.index), payload };
         let applied = self.runtime.block_on(self.raft.apply(stream::iter([Ok((entry, None))])));
         applied.expect("the disk does not fail");
         std::mem::take(&mut self.answered.lock())
     }
 
-    /// So many batches begin, then as many older ones end; returns how many jobs ended.
-    fn pass(&mut self, flow: &mut Flow, batches: u64) -> u64 {
-        for _ in 0..batches {
+    /// So many jobs begin, and as many older ones end.
+    fn pass(&mut self, jobs: u64) {
+        let mut flow = self.flow.take().expect("its sessions are open");
+        for _ in 0..jobs / self.batch as u64 {
+            self.now = self.now + Millis::new(self.batch as u64);
             let started = flow.start();
             flow.started(&self.apply(started));
+            let Some(results) = flow.end() else { continue };
+            self.apply(results);
+            self.unforgotten = self.unforgotten.map(|runs| runs + self.batch);
+            if self.unforgotten >= Some(FORGOTTEN_TOGETHER) {
+                self.unforgotten = Some(0);
+                self.apply(vec![Command::Expire]);
+            }
         }
-        (0..batches).map(|_| self.end(flow)).sum()
+        self.flow = Some(flow);
     }
 
-    /// With an `Expire` each time that it has enough to do.
-    fn end(&mut self, flow: &mut Flow) -> u64 {
-        let Some(results) = flow.end() else { return 0 };
-        self.apply(results);
-        self.unforgotten += BATCH;
-        if self.unforgotten >= EXPIRE_TOGETHER_MAX {
-            self.unforgotten -= EXPIRE_TOGETHER_MAX;
-            self.apply(vec![Command::Expire]);
-        }
-        BATCH as u64
-    }
-
-    /// For as long as is told about.
-    fn steadily(&mut self, flow: &mut Flow, rate: u64, batches: u64) -> anyhow::Result<()> {
-        let (began, before) = (SystemClock.monotonic(), usage::cpu_us_by_thread()?);
-        let mut jobs = 0;
-        while SystemClock.monotonic() - began < TOLD_EVERY {
-            jobs += self.pass(flow, batches);
-            let due = Duration::from_secs_f64(jobs as f64 / rate as f64);
-            #[expect(clippy::disallowed_methods, reason = "it keeps a rate")]
-            std::thread::sleep(due.saturating_sub(SystemClock.monotonic() - began));
-        }
-        let seconds = (SystemClock.monotonic() - began).as_secs_f64();
-        print!("{:6.0} jobs/s", jobs as f64 / seconds);
+    /// Tells what a job took each thread, and gives the sum in microseconds.
+    fn turn(&mut self, name: &str) -> anyhow::Result<f64> {
+        let before: BTreeMap<String, u64> = usage::cpu_us_by_thread()?;
+        self.pass(TURN_JOBS);
+        rest()?;
+        print!("{name}");
         let mut sum = 0.0;
         for (thread, us) in usage::cpu_us_by_thread()? {
-            let us = (us - before.get(&thread).copied().unwrap_or(0)) as f64 / jobs as f64;
+            let us = (us - before.get(&thread).copied().unwrap_or(0)) as f64 / TURN_JOBS as f64;
             sum += us;
-            if us > 0.05 {
+            if us > 0.0 {
                 print!("  {thread} {us:5.2}");
             }
         }
-        println!(
-            "  all {sum:5.2} us a job  {} MiB on disk, {:?}",
-            self.disk_bytes() >> 20,
-            self.state.usage()
-        );
-        Ok(())
-    }
-
-    fn disk_bytes(&self) -> u64 {
-        usage::disk_bytes(self.dir.path())
+        println!("  all {sum:5.2} us a job, {} MiB on disk", usage::disk_bytes(self.dir.path()) >> 20);
+        Ok(sum)
     }
 }

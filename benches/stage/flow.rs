@@ -26,6 +26,7 @@ pub(crate) struct Flow {
     client: ClientId,
     session: SessionId,
     batches: u64,
+    has_random_ids: bool,
     running: VecDeque<ExecutionId>,
 }
 
@@ -49,13 +50,29 @@ impl Flow {
             Reply::Online(session) => session,
             other => panic!("{other:?}"),
         };
-        Flow { batch, executing, client, session, batches: 0, running: VecDeque::new() }
+        Flow {
+            batch,
+            executing,
+            client,
+            session,
+            batches: 0,
+            has_random_ids: false,
+            running: VecDeque::new(),
+        }
+    }
+
+    /// Task ids in no order, as UUIDs are.
+    #[allow(dead_code, reason = "one of two benchmarks has them")]
+    pub(crate) fn with_random_ids(self, has_random_ids: bool) -> Flow {
+        Flow { has_random_ids, ..self }
     }
 
     /// The next batch is submitted, and as many runs are dispatched.
     pub(crate) fn start(&mut self) -> Vec<Command> {
         let first = self.batches * self.batch as u64;
-        let submit = self.submit((0..self.batch as u64).map(|n| job(group(), first + n)).collect());
+        let numbers = first..first + self.batch as u64;
+        let numbers = numbers.map(|number| if self.has_random_ids { scattered(number) } else { number });
+        let submit = self.submit(numbers.map(|number| job(group(), number)).collect());
         let want = u32::try_from(self.batch).expect("a batch");
         vec![submit, Command::Dispatch(Dispatch { session: self.session, want })]
     }
@@ -94,12 +111,17 @@ fn group() -> NodeGroup {
     NodeGroup::new("bench").expect("a name")
 }
 
-/// Task ids sort as they were made, like the SDK's own.
+/// Another number for each, in no order.
+fn scattered(number: u64) -> u64 {
+    number.wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+/// Task ids sort as their numbers, like the SDK's own.
 fn job(group: NodeGroup, number: u64) -> Arc<JobSpec> {
     let (task, kind) = (TaskId::new(format!("{number:016x}")), Kind::new("noop"));
     let mut spec = JobSpec::new(group, task.expect("a name"), kind.expect("a name"));
-    let words = (1..=PAYLOAD_WORDS).map(|word| number * PAYLOAD_WORDS + word);
-    spec.payload = words.flat_map(|word| word.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes()).collect();
+    let words = (1..=PAYLOAD_WORDS).map(|word| number.wrapping_mul(PAYLOAD_WORDS).wrapping_add(word));
+    spec.payload = words.flat_map(|word| scattered(word).to_le_bytes()).collect();
     Arc::new(spec)
 }
 
