@@ -279,4 +279,19 @@ mod tests {
     fn the_command_line_is_consistent() {
         <super::Jst as clap::CommandFactory>::command().debug_assert();
     }
+
+    /// To run them takes root and minutes: `make jepsen` runs one of each kind.
+    #[test]
+    fn every_command_that_the_pages_show_is_understood() {
+        let pages =
+            [include_str!("../README.md"), include_str!("../RESULTS.md"), include_str!("../fuzz/README.md")];
+        let pieces = pages.iter().flat_map(|page| page.split(['\n', '`', '#']));
+        let shown: Vec<&str> = pieces.filter(|piece| piece.starts_with("jst ")).collect();
+        assert!(shown.len() > 10, "{shown:?}");
+        for line in shown {
+            if let Err(error) = <super::Jst as clap::Parser>::try_parse_from(line.split_whitespace()) {
+                assert_eq!(error.kind(), clap::error::ErrorKind::DisplayHelp, "{line}: {error}");
+            }
+        }
+    }
 }
