@@ -25,9 +25,10 @@ trap 'kill $jobtracker 2> /dev/null; wait $jobtracker 2> /dev/null; rm -rf "$wor
 "$binary" --addr 127.0.0.1:$port --patience 30s cluster init
 
 cd "$work"
+# One worker: with two, Python 3.11 now and then fails in its own parser.
 "$tools/schemathesis/bin/schemathesis" run "http://127.0.0.1:$port/openapi.json" \
     --checks not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance \
-    --phases examples,coverage,fuzzing --max-time "$seconds" --request-timeout 65 --workers 2 --continue-on-failure \
+    --phases examples,coverage,fuzzing --max-time "$seconds" --request-timeout 65 --workers 1 --continue-on-failure \
     --exclude-operation-id AddNode --exclude-operation-id Init \
     --exclude-operation-id-regex '^(TailLogs|Subscribe|ExportLog|SaveSnapshot)' ${SEED:+--seed "$SEED"}
 kill -0 $jobtracker || { echo "the JobTracker has ended: $(tail -n 3 "$work/log")" >&2; exit 1; }
