@@ -16,10 +16,12 @@ use super::submitter::Submitter;
 use super::{ClientError, FailStoreOptions, Inner, JobClient};
 use crate::domain::{FieldError, Identity};
 use crate::link::{self, Access, Link, identity};
-use crate::wire::{Fault, Reason};
+use crate::wire::Reason;
 
 /// How long a call may take with all its repetitions: longer than any election.
 const PATIENCE_DEFAULT: Duration = Duration::from_secs(30);
+/// How long the leader is waited for when another one answered first: that one may be cut off, and would keep a call for long.
+const LEADER_WITHIN: Duration = Duration::from_millis(100);
 
 /// Says how a JobClient is to be.
 #[derive(Debug, Default)]
@@ -98,10 +100,11 @@ impl JobClientBuilder {
                 return Err(if unreached { ClientError::NotDone(fault) } else { ClientError::Refused(fault) });
             }
         };
-        if reached.is_err() {
-            let addresses: Vec<String> = caller.link.addresses().iter().map(ToString::to_string).collect();
-            let message = format!("no jobtracker answers at {}", addresses.join(", "));
-            return Err(ClientError::NotDone(Fault::not_applied(Reason::NoJobTracker, message)));
+        let first = reached.map_err(|_| ClientError::NotDone(caller.nobody()))?;
+        if !first.leads {
+            let mut view = caller.link.watch();
+            let leads = view.wait_for(|view| view.target.as_ref().is_some_and(|target| target.leads));
+            let _there_may_be_none = tokio::time::timeout(LEADER_WITHIN, leads).await.is_err();
         }
         Ok(client)
     }

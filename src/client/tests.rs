@@ -327,6 +327,21 @@ async fn a_submit_whose_answer_is_lost_is_repeated_with_the_same_sequence_and_do
 }
 
 #[tokio::test]
+async fn the_first_call_does_not_go_to_a_follower_that_answered_before_the_leader() {
+    let jobs = FakeJobs::default();
+    let (follower, leader) = (FakeNode::start(&jobs).await, FakeNode::start(&jobs).await);
+    leader.leadership.says(leader.server.address, 1);
+    follower.leadership.says(leader.server.address, 1);
+    let mut at_the_leader = 0;
+    // A busy machine may keep the leader from answering in time, but not each time.
+    for _ in 0..5 {
+        let client = JobClient::connect(follower.server.address.to_string()).await.expect("it answers");
+        at_the_leader += usize::from(client.0.caller.link.target().await.leads);
+    }
+    assert!(at_the_leader > 0);
+}
+
+#[tokio::test]
 async fn a_call_to_a_leader_that_hangs_or_dies_goes_on_at_the_next_one() {
     let jobs = FakeJobs::default();
     jobs.0.lock().whims.push_back(Whim::Hang);
