@@ -3,11 +3,12 @@
 //! `RaftNode` is what the rest of the JobTracker uses; `server::serve` is the peer port. openraft does Raft itself, and
 //! its types stay in here and in `store`. Ours is what it leaves open: the connections (`network`, `peers`, `dial`), when
 //! followers hear of a commit (`commit_news`), the check of who calls whom (`identity`), the hand-over by a survivor
-//! (`hand_over`), members that moved (`moved`), shared read confirmations (`read_index`), leadership that means something (`leadership`), time by
-//! majority (`clock`).
+//! (`hand_over`), members that moved (`moved`) or were removed (`belonging`), shared read confirmations (`read_index`),
+//! leadership that means something (`leadership`), time by majority (`clock`).
 //!
 //! Not here: what entries mean (`machine`), when they are proposed (`jobtracker`), how they are stored (`store`).
 
+mod belonging;
 mod clock;
 mod commit_news;
 mod config;

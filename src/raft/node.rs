@@ -21,13 +21,14 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::belonging::{Belonging, keep_in_touch};
 use super::clock::Skew;
 use super::config::RaftConfig;
 use super::core::{Append, Core, Engine};
 use super::dial::Dial;
 use super::error::{ForwardError, Member, NotApplied, ProposeError, ReadError, StartError};
 use super::forward::{self, Forwarded};
-use super::hand_over::{Survivor, ask_standing};
+use super::hand_over::Survivor;
 use super::identity::PeerIdentity;
 use super::leadership::{self, Leader, Leadership};
 use super::membership;
@@ -42,10 +43,7 @@ use super::told::Told;
 use crate::domain::{Actor, Clock, Timestamp};
 use crate::machine::command::RequestKey;
 use crate::machine::{Command, LogEntry};
-use crate::store::{Applied, Node, NodeId, Proposal, Types};
-
-/// How often each voter is asked how it stands, so that connections are warm and clocks heard before they are needed.
-const KEEP_IN_TOUCH: Duration = Duration::from_secs(1);
+use crate::store::{Applied, NodeId, Proposal, Types};
 
 /// What a node is made of, besides its storage.
 #[derive(Clone, Debug)]
@@ -71,6 +69,7 @@ pub(super) struct Shared {
     pub(super) leadership: watch::Receiver<Leadership>,
     reads: ReadIndexes,
     told: Told,
+    belonging: Arc<Belonging>,
     /// That this node has lost what it had acknowledged is told once.
     lost_entries: Once,
     pub(super) started: Instant,
@@ -90,6 +89,12 @@ impl Shared {
     pub(super) fn hear(&self, append: &Append) {
         let committed = append.leader_commit.as_ref().map_or(0, |committed| committed.index);
         self.told.hear(committed, self.applied(), self.peers.own.monotonic());
+        self.belonging.leader_called();
+    }
+
+    /// Whether this node leads, and that one is no member.
+    pub(super) fn leads_without(&self, node: NodeId) -> bool {
+        !self.peers.is_member(node) && self.leadership.borrow().am_leader
     }
 
     /// A heartbeat names the last entry that this node has acknowledged, and it does not have it.
@@ -144,7 +149,8 @@ impl RaftNode {
         let (reads, askers) = ReadIndexes::channel();
         tasks.spawn(leadership::follow(core.clone(), peers.clone(), shown, stop.clone()));
         tasks.spawn(read_index::confirm(core.clone(), askers, stop.clone()));
-        tasks.spawn(keep_in_touch(core.clone(), peers.clone(), stop.clone()));
+        let belonging = Arc::new(Belonging::default());
+        tasks.spawn(keep_in_touch(core.clone(), peers.clone(), belonging.clone(), stop.clone()));
         tasks.spawn(membership::end_changes(core.clone(), stop.clone()));
         tasks.spawn(moved::tell(core.clone(), peers.clone(), stop.clone()));
         if config.hand_over {
@@ -162,6 +168,7 @@ impl RaftNode {
                 leadership,
                 reads,
                 told: Told::default(),
+                belonging,
                 lost_entries: Once::new(),
                 started,
                 start,
@@ -279,6 +286,16 @@ impl RaftNode {
         self.shared.told.silence(self.shared.peers.own.monotonic())
     }
 
+    /// Whether the leader has told this node that it is no member.
+    pub fn is_removed(&self) -> bool {
+        self.shared.belonging.is_removed()
+    }
+
+    /// Ready when it has.
+    pub async fn removed(&self) {
+        self.shared.belonging.removed().await;
+    }
+
     /// For how long this node has not applied what was committed then; one that follows closely is never behind for long.
     pub fn behind_for(&self) -> Duration {
         self.shared.told.behind_for(self.shared.applied(), self.shared.peers.own.monotonic())
@@ -391,29 +408,4 @@ impl Future for Proposed {
             }),
         }
     }
-}
-
-/// See [`KEEP_IN_TOUCH`].
-async fn keep_in_touch(core: Arc<dyn Core>, peers: Arc<Peers>, stop: CancellationToken) {
-    let mut beat = tokio::time::interval(KEEP_IN_TOUCH);
-    loop {
-        tokio::select! {
-            _ = beat.tick() => {}
-            () = stop.cancelled() => return,
-        }
-        let stored = core.metrics().membership_config;
-        let others = others(&stored, peers.identity.id);
-        let asked = others.iter().map(|(id, node)| ask_standing(&peers, *id, &node.peer_addr, KEEP_IN_TOUCH));
-        // Whoever does not answer is not heard, which is all that this is for.
-        tokio::select! {
-            _ = futures_util::future::join_all(asked) => {}
-            () = stop.cancelled() => return,
-        }
-    }
-}
-
-fn others(stored: &crate::store::StoredMembership, me: NodeId) -> Vec<(NodeId, Node)> {
-    let membership = stored.membership();
-    let voters = membership.voter_ids().filter(|id| *id != me);
-    voters.filter_map(|id| Some((id, membership.get_node(&id)?.clone()))).collect()
 }

@@ -208,6 +208,10 @@ impl Peers {
         known.addresses = addresses;
     }
 
+    pub(super) fn is_member(&self, node: NodeId) -> bool {
+        self.known.lock().addresses.contains_key(&node)
+    }
+
     /// A request with this node's marks on it.
     pub(super) fn request<T>(&self, to: NodeId, message: T) -> Request<T> {
         let mut request = Request::new(message);

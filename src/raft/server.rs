@@ -34,7 +34,7 @@ use super::peers::{
 use super::snapshot::chunk_in;
 use crate::machine::level;
 use crate::ports::{self, Counted, Places};
-use crate::store::SnapshotChunk;
+use crate::store::{NodeId, SnapshotChunk};
 use crate::tls::Port;
 use crate::wire::FRAME_BYTES;
 
@@ -119,11 +119,25 @@ impl PeerPort {
     /// The message of a call that is for this node. None is while it stops: openraft would end streams of appends without a
     /// word, so that they come again at once, and log an error for anything else.
     fn admit<T>(&self, request: Request<T>) -> Result<T, Status> {
-        self.node.identity().admit(request.metadata())?;
+        self.caller(&request)?;
+        Ok(request.into_inner())
+    }
+
+    /// The same for what is done on behalf of a node's own callers: for members alone, see `belonging`.
+    fn admit_member<T>(&self, request: Request<T>) -> Result<T, Status> {
+        let from = self.caller(&request)?;
+        if !self.shared().peers.is_member(from) {
+            return Err(Status::failed_precondition(format!("node {from} is no member of the cluster")));
+        }
+        Ok(request.into_inner())
+    }
+
+    fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+        let envelope = self.node.identity().admit(request.metadata())?;
         if self.shared().stop.is_cancelled() {
             return Err(stopping());
         }
-        Ok(request.into_inner())
+        Ok(envelope.from)
     }
 }
 
@@ -256,13 +270,13 @@ impl PeerService for PeerPort {
     }
 
     async fn read_index(&self, request: Request<pb::ReadIndexRequest>) -> Answer<pb::ReadIndexResponse> {
-        self.admit(request)?;
+        self.admit_member(request)?;
         let index = self.node.read_index().await.map_err(read_refused)?;
         Ok(Response::new(pb::ReadIndexResponse { wall_ms: self.wall_ms(), index }))
     }
 
     async fn forward(&self, request: Request<pb::ForwardRequest>) -> Answer<pb::ForwardResponse> {
-        let request = self.admit(request)?;
+        let request = self.admit_member(request)?;
         let outcome = Some(forward::serve(&*self.target, request).await);
         Ok(Response::new(pb::ForwardResponse { wall_ms: self.wall_ms(), outcome }))
     }
@@ -283,10 +297,11 @@ impl PeerService for PeerPort {
     }
 
     async fn standing(&self, request: Request<pb::StandingRequest>) -> Answer<pb::StandingResponse> {
-        self.admit(request)?;
+        let from = self.caller(&request)?;
         let (vote, last_log) = self.shared().core.vote_and_last_log().await.map_err(stopped)?;
         let (vote, last_log) = (Some(convert::ballot(&vote)), convert::optional_out(last_log.as_ref()));
-        Ok(Response::new(pb::StandingResponse { wall_ms: self.wall_ms(), vote, last_log }))
+        let leads_without_you = self.shared().leads_without(from);
+        Ok(Response::new(pb::StandingResponse { wall_ms: self.wall_ms(), vote, last_log, leads_without_you }))
     }
 
     type WatchStream = BoxStream<'static, Result<pb::WatchResponse, Status>>;

@@ -15,11 +15,11 @@ use tonic::Status;
 
 use super::REQUEST_BYTES_MAX;
 use super::about::{About, FRAME_HEAD};
-use super::relay;
 use super::rights::{self, Need};
+use super::{edge, relay};
 use crate::domain::{Kind, NodeGroup, Right, Role, Who};
 use crate::http;
-use crate::jobtracker::{Asking, Caller, JobTracker, Stranger};
+use crate::jobtracker::{Asking, Caller, CommandError, JobTracker, Stranger};
 use crate::ports::Origin;
 use crate::wire::{Fault, Reason};
 
@@ -105,6 +105,10 @@ async fn permitted(tracker: &JobTracker, request: Request) -> Result<Request, (R
         None if path.starts_with("/grpc.health.v1.Health/") => Need::Nothing,
         None => Need::Token,
     };
+    // Its tables stand still, with the tokens that were revoked since.
+    if need != Need::Nothing && tracker.raft().is_removed() {
+        return Err((request, edge::fault(CommandError::Removed)));
+    }
     let guards_scripts = call.is_some_and(|(service, method)| rights::brings_payloads(service, method))
         && !tracker.options().script_kinds.is_empty();
     let is_narrow = |caller: &&Caller| !caller.scope.is_all() || guards_scripts && caller.role != Role::Admin;
@@ -207,6 +211,9 @@ fn answer(tracker: &JobTracker, request: &Request, fault: &Fault) -> Response {
 
 /// Counts who is turned away, by where he calls from.
 fn note(tracker: &JobTracker, fault: &Fault) {
+    if fault.reason == Reason::NotLeader {
+        return;
+    }
     let reason = if fault.reason == Reason::Unauthenticated { "unauthenticated" } else { "permission" };
     tracker.refusals().note(Asking::now().and_then(|asking| asking.from), reason, fault);
 }

@@ -3,8 +3,8 @@
 
 use tonic::Status;
 
-use super::edge::{command, committed, job_ref, mismatch, refused, request_key, wrong};
-use super::job_service::{after_entry, failed, reason};
+use super::edge::{after_entry, command, committed, job_ref, mismatch, refused, request_key, wrong};
+use super::job_service::{failed, reason};
 use super::views;
 use crate::calendar::PreparedCron;
 use crate::domain::{FieldError, JobId, RunId, Schedule, Timestamp};

@@ -39,6 +39,9 @@ pub(super) fn fault(error: CommandError) -> Fault {
         CommandError::NotInitialized => {
             Fault::not_applied(Reason::NotInitialized, text).retry_after(Duration::from_secs(1))
         }
+        CommandError::Removed => {
+            Fault::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50))
+        }
         CommandError::Unknown(_) => Fault::unknown(Reason::OutcomeUnknown, text),
     }
 }
@@ -164,6 +167,17 @@ pub(super) async fn read_rows<N: Send, T: Send>(
     Ok((value.map_err(|error| storage(&error))?, mark(consistency, read_index, now)))
 }
 
+/// Looks at the tables as they are after an entry, which a follower may not have applied yet.
+pub(super) async fn after_entry<T>(
+    tracker: &JobTracker,
+    index: u64,
+    look: impl FnOnce(&Machine) -> Result<T, BaseError>,
+) -> Result<T, Status> {
+    let applied = tracker.raft().wait_applied(index, DEADLINE).await;
+    applied.map_err(|error| Status::from(Fault::unknown(Reason::OutcomeUnknown, error.to_string())))?;
+    tracker.look(look).map_err(|error| storage(&error))
+}
+
 fn mark(asked: i32, read_index: u64, now: Timestamp) -> Option<pb::ReadMark> {
     let is_stale = asked == i32::from(pb::Consistency::Stale);
     let consistency = if is_stale { pb::Consistency::Stale } else { pb::Consistency::Linearizable };
@@ -185,6 +199,9 @@ pub(super) fn at_level(tracker: &JobTracker, needed: u32, what: &str) -> Result<
 
 pub(super) async fn linearize(tracker: &JobTracker) -> Result<u64, Status> {
     tracker.linearize(DEADLINE).await.map_err(|error| {
+        if tracker.raft().is_removed() {
+            return fault(CommandError::Removed).into();
+        }
         let initialized = tracker.raft().identity().cluster().is_some();
         let reason = if initialized { Reason::NoLeader } else { Reason::NotInitialized };
         Fault::not_applied(reason, error.to_string()).retry_after(Duration::from_millis(100)).into()

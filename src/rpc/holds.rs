@@ -3,14 +3,14 @@
 use tonic::Status;
 
 use super::asked::Asked;
-use super::edge::{DEADLINE, committed, linearize, mismatch, refused, storage, wrong};
+use super::edge::{after_entry, committed, linearize, mismatch, refused, storage, wrong};
 use crate::domain::{FieldError, Identity, NodeGroup};
 use crate::jobtracker::{Committed, JobTracker};
 use crate::machine::command::{Drain, PauseQueue, ResumeQueue, SetSlots, Undrain};
 use crate::machine::limits::CAPACITY_MAX;
 use crate::machine::reply::Refusal;
 use crate::machine::row::Hold;
-use crate::machine::{BaseError, Busy, Command, Machine, Reply};
+use crate::machine::{Busy, Command, Reply};
 use crate::wire::{Fault, Reason, pb, timestamp};
 
 /// The longest name of who asks, and the longest reason, in characters.
@@ -30,7 +30,7 @@ pub(super) async fn pause(
     let (by, reason) = texts(request.by, request.reason)?;
     let pause = Command::PauseQueue(PauseQueue { node_group: node_group.clone(), by, reason });
     let (done, changed) = switch(tracker, &asked, pause).await?;
-    let holds = look_at(tracker, done.index, |machine| machine.tables().paused(&node_group)).await?;
+    let holds = after_entry(tracker, done.index, |machine| machine.tables().paused(&node_group)).await?;
     let hold = holds.as_ref().map(hold);
     Ok(pb::PauseGroupResponse { changed, hold, committed: committed(&done) })
 }
@@ -55,7 +55,7 @@ pub(super) async fn drain(
     let (group, who) = (node_group.clone(), identity.clone());
     let drain = Drain { node_group, identity, by, reason, leave: request.leave };
     let (done, changed) = switch(tracker, &asked, Command::Drain(drain)).await?;
-    let row = look_at(tracker, done.index, |machine| machine.tables().tracker_row(&group, &who)).await?;
+    let row = after_entry(tracker, done.index, |machine| machine.tables().tracker_row(&group, &who)).await?;
     let hold = row.as_ref().and_then(|row| row.drained.as_ref()).map(|drained| hold(&drained.hold));
     let (node_group, committed) = (group.to_string(), committed(&done));
     Ok(pb::DrainTaskTrackerResponse { changed, node_group, hold, committed })
@@ -86,7 +86,7 @@ pub(super) async fn set_slots(
     let (group, who) = (node_group.clone(), identity.clone());
     let set = SetSlots { node_group, identity, slots: request.slots };
     let (done, changed) = switch(tracker, &asked, Command::SetSlots(set)).await?;
-    let row = look_at(tracker, done.index, |machine| machine.tables().tracker_row(&group, &who)).await?;
+    let row = after_entry(tracker, done.index, |machine| machine.tables().tracker_row(&group, &who)).await?;
     let slots = row.map_or(0, |row| row.slots.unwrap_or(row.capacity));
     let (node_group, committed) = (group.to_string(), committed(&done));
     Ok(pb::SetSlotsResponse { changed, node_group, slots, committed })
@@ -146,15 +146,4 @@ async fn switch(tracker: &JobTracker, asked: &Asked, what: Command) -> Result<(C
         }
         _ => Err(mismatch(&done)),
     }
-}
-
-/// Looks at the tables as they are after an entry, which a follower may not have applied yet.
-async fn look_at<T>(
-    tracker: &JobTracker,
-    index: u64,
-    look: impl FnOnce(&Machine) -> Result<T, BaseError>,
-) -> Result<T, Status> {
-    let applied = tracker.raft().wait_applied(index, DEADLINE).await;
-    applied.map_err(|error| Status::from(Fault::unknown(Reason::OutcomeUnknown, error.to_string())))?;
-    tracker.look(look).map_err(|error| storage(&error))
 }

@@ -7,8 +7,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::edge::{
-    DEADLINE, at_level, command, committed, job_ref, linearize, mismatch, read, read_rows, refused,
-    request_key, storage, wrong,
+    at_level, command, committed, job_ref, linearize, mismatch, read, read_rows, refused, request_key, wrong,
 };
 use super::views;
 use super::waits::Reasons;
@@ -362,17 +361,6 @@ impl Jobs {
     ) -> Result<(T, Option<pb::ReadMark>), Status> {
         read(&self.0, pb::Consistency::Stale.into(), look).await
     }
-}
-
-/// Looks at the tables as they are after an entry, which a follower may not have applied yet.
-pub(super) async fn after_entry<T>(
-    tracker: &JobTracker,
-    index: u64,
-    look: impl FnOnce(&Machine) -> Result<T, BaseError>,
-) -> Result<T, Status> {
-    let applied = tracker.raft().wait_applied(index, DEADLINE).await;
-    applied.map_err(|error| Status::from(Fault::unknown(Reason::OutcomeUnknown, error.to_string())))?;
-    tracker.look(look).map_err(|error| storage(&error))
 }
 
 /// Whose token a job shall name as its submitter's: nobody's while an older release would not read it.

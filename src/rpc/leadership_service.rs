@@ -55,6 +55,7 @@ async fn feed(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResp
             changed = leadership.changed() => changed.is_ok(),
             changed = leader.changed() => changed.is_ok(),
             () = tracker.stopping().cancelled() => false,
+            () = tracker.raft().removed() => false,
             () = sender.closed() => false,
         };
         if !changed {

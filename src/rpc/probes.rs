@@ -62,6 +62,9 @@ fn what_is_wrong(tracker: &JobTracker) -> String {
 /// None when clients may be sent here.
 pub(super) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
     let (raft, metrics) = (tracker.raft(), tracker.raft().metrics());
+    if raft.is_removed() {
+        return Some("removed from the cluster".into());
+    }
     let Some(leader) = tracker.leadership().borrow().leader.clone() else {
         return Some(match () {
             () if tracker.stopping().is_cancelled() => "stopping".into(),

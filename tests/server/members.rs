@@ -1,9 +1,11 @@
 //! Changes of the cluster, as an operator asks for them.
 
-use raftsman::wire::pb;
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::wire::pb::leadership_service_client::LeadershipServiceClient;
+use raftsman::wire::{Certainty, Fault, Reason, pb};
 
 use crate::cluster::Cluster;
+use crate::probes::get;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_of_leadership_that_is_repeated_happens_once() {
@@ -48,6 +50,51 @@ async fn a_transfer_to_the_leader_itself_changes_nothing_and_one_to_a_dead_node_
     let moved = client.transfer_leader(anybody).await.expect("there is one").into_inner();
     assert_eq!(moved.leader.expect("somebody leads").name, name(live));
     cluster.stop().await;
+}
+
+/// Its tables stand still, with the tokens that were revoked since: nothing may be done on its word.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_was_removed_and_still_runs_sends_its_callers_on_until_it_is_added_again() {
+    for steps_from_the_leader in [1, 0] {
+        let cluster = Cluster::of(3).await;
+        let gone = (cluster.leader().await + steps_from_the_leader) % 3;
+        let (node, stays) = (&cluster.nodes[gone], (gone + 1) % 3);
+        let mut admin = ClusterServiceClient::new(cluster.channel(stays).await);
+        let mut leadership = LeadershipServiceClient::new(cluster.channel(gone).await);
+        let mut news = leadership.subscribe(pb::SubscribeRequest {}).await.expect("it tells").into_inner();
+        let remove = pb::RemoveNodeRequest { node: node.name().into(), idempotency: None };
+        admin.remove_node(remove).await.expect("two are left");
+        cluster.leader_among(&[0, 1, 2].map(|node| node != gone)).await;
+
+        let submit = pb::SubmitRequest { jobs: vec![crate::jobs::job("t1")], idempotency: None };
+        let mut there = cluster.jobs(gone).await;
+        let written = there.submit(submit.clone()).await.map(drop);
+        let read = there.list_jobs(pb::ListJobsRequest::default()).await.map(drop);
+        let stale = pb::ListJobsRequest { consistency: pb::Consistency::Stale.into(), ..Default::default() };
+        let stale = there.list_jobs(stale).await.map(drop);
+        while news.message().await.expect("the subscription ends").is_some() {}
+        let subscribed = leadership.subscribe(pb::SubscribeRequest {}).await.map(drop);
+        for answer in [written, read, stale, subscribed] {
+            let fault = Fault::from(answer.expect_err("it is no member"));
+            assert_eq!(
+                (fault.reason, fault.certainty),
+                (Reason::NotLeader, Certainty::NotApplied),
+                "{fault}"
+            );
+            assert!(fault.message.contains("was removed"), "{fault}");
+        }
+        let listed = cluster.jobs(stays).await.list_jobs(pb::ListJobsRequest::default()).await;
+        assert_eq!(listed.expect("a member answers").into_inner().jobs, []);
+        assert!(get(node.client_addr(), "/readyz").await.1.contains("removed from the cluster"));
+
+        let peer_address = node.raft().identity().node.peer_addr.clone();
+        admin.add_node(pb::AddNodeRequest { peer_address, idempotency: None }).await.expect("it is taken");
+        while node.raft().is_removed() {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        there.submit(submit).await.expect("it passes calls on again");
+        cluster.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -34,6 +34,9 @@ pub enum CommandError {
     /// Surely not applied.
     #[error("this JobTracker is not part of a cluster yet")]
     NotInitialized,
+    /// Surely not applied.
+    #[error("this JobTracker was removed from the cluster; ask another one")]
+    Removed,
     #[error("{0}")]
     Unknown(String),
 }
@@ -101,6 +104,7 @@ impl JobTracker {
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
             let tried = match self.leader() {
                 Some(leader) => self.propose_once(&leader, proposal.clone(), left).await,
+                None if self.shared.raft.is_removed() => Err(CommandError::Removed),
                 None => self.forward(&proposal, left).await,
             };
             match tried {
@@ -192,7 +196,7 @@ impl ForwardTarget for JobTracker {
                         not_applied(NotApplied::Busy { retry_after }, &error)
                     }
                     CommandError::DiskLow => not_applied(NotApplied::DiskLow, &error),
-                    CommandError::NoLeader | CommandError::NotInitialized => {
+                    CommandError::NoLeader | CommandError::NotInitialized | CommandError::Removed => {
                         not_applied(NotApplied::Elsewhere, &error)
                     }
                     CommandError::Unknown(reason) => ForwardError::Unknown { reason },

@@ -500,7 +500,7 @@ impl JobTracker {
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
             match self.shared.raft.linearize(left).await {
                 Ok(index) => return Ok(index),
-                Err(error) if left.is_zero() => return Err(error),
+                Err(error) if left.is_zero() || self.shared.raft.is_removed() => return Err(error),
                 Err(_) => news.wait(LEADER_POLL.min(left)).await,
             }
         }

@@ -86,7 +86,8 @@ fn was_not_done(answer: &Answer) -> bool {
             CommandError::Busy { .. }
             | CommandError::DiskLow
             | CommandError::NoLeader
-            | CommandError::NotInitialized,
+            | CommandError::NotInitialized
+            | CommandError::Removed,
         ) => true,
     }
 }

@@ -103,7 +103,8 @@ impl World {
                     CommandError::Busy { .. }
                     | CommandError::DiskLow
                     | CommandError::NoLeader
-                    | CommandError::NotInitialized,
+                    | CommandError::NotInitialized
+                    | CommandError::Removed,
                 ) => self.not_applied(number)?,
             }
         }

@@ -558,6 +558,9 @@ pub struct StandingResponse {
     /// The last entry of its log.
     #[prost(message, optional, tag = "3")]
     pub last_log: ::core::option::Option<LogId>,
+    /// It leads, and the caller is not among its members.
+    #[prost(bool, tag = "4")]
+    pub leads_without_you: bool,
 }
 /// See PeerService.Watch.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
