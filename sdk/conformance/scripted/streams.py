@@ -72,6 +72,8 @@ class Session(Stream):
         self.stopped: set[str] = set()
         self.drained = False
         self.draining = bool(self.hello.get("draining"))
+        with self.cluster.news:
+            self.cluster.trackers.greeted(self.who, self.known)
 
     def poll(self) -> None:
         welcomed = False

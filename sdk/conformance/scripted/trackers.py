@@ -65,6 +65,13 @@ class Trackers:
         jobs = self.jobs.all.values()
         return [(job, job.execution) for job in jobs if job.execution and job.execution.tracker == who]
 
+    def greeted(self, who: Json, named: set[str]) -> None:
+        """What the hello of a new stream does not name is sent again, as long as the process is the same."""
+        session = self.sessions.get(who["identity"])
+        if session and session.start_number == who["start_number"]:
+            for _, execution in self.of(who["identity"]):
+                execution.arrived = execution.id in named
+
     def read(self, said: Json) -> None:
         """What a poll names has arrived; what it named before and no longer names is lost."""
         named = {*said.get("running", []), *said.get("owed", [])}
