@@ -98,9 +98,10 @@ fn for_hours(kept: u64, has_random_ids: bool, hours: u64) -> anyhow::Result<()> 
                 // A reader has the layer sealed, as its age would.
                 replica.runtime.block_on(replica.state.read_rows(|_| (), |_, ()| ()));
             }
-            usage::disk_bytes(replica.dir.path()) >> 20
+            // A real minute leaves the database time for all its merges.
+            rest().map(|()| usage::disk_bytes(replica.dir.path()) >> 20)
         };
-        let mut mib: Vec<u64> = (0..LOOKS_AN_HOUR).map(|_| look()).collect();
+        let mut mib = (0..LOOKS_AN_HOUR).map(|_| look()).collect::<anyhow::Result<Vec<u64>>>()?;
         mib.sort_unstable();
         let mean = mib.iter().sum::<u64>() / LOOKS_AN_HOUR;
         println!("hour {hour}: {mean} MiB on disk, from {} to {}", mib[0], mib[mib.len() - 1]);
