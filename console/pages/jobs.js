@@ -4,10 +4,11 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked, changed, isNarrow } from '../app/route.js'
-import { instant, number, short } from '../app/show.js'
+import { instant, number } from '../app/show.js'
 import { t, term } from '../app/words.js'
 import { Card, Choice, Empty, Filter, GroupFilter, Heading, Icon, Pager, State, Table, Tabs, Time, Trouble, useGroups } from '../parts/basics.js'
 import { Picked, download, select } from '../parts/bulk.js'
+import { count, counted } from '../parts/counts.js'
 import { lookFurther } from '../parts/further.js'
 import { explained, say } from '../parts/notes.js'
 import { Schedule, whyWaits } from '../parts/schedule.js'
@@ -21,28 +22,6 @@ const FILTERS = ['task', 'group', 'kind', 'state', 'type', 'tasktracker', 'from'
 const GROUPED_MAX = 1000
 /** Rows of a page; the first is what one gets who does not choose. */
 const ROWS = [50, 100, 200, 500]
-/** Rows that are counted one by one, each few seconds, where the cluster does not know how many there are. */
-const COUNTED_MAX = 100
-
-/** What the groups count of a list that may be longer: it has as many rows at least. @type {Record<string, string>} */
-const AT_LEAST = { WAITING: 'waiting', CRON: 'cron', REPEAT: 'repeat' }
-
-/** @typedef {{rows: number, more: boolean}} Count with `more` there are at least so many */
-
-/** How many rows the list has that this asks for. @param {import('../app/api.js').Query} query @param {AbortSignal} signal @returns {Promise<Count>} */
-export async function count(query, signal) {
-  const page = (/** @type {number} */ page_size) => read('/v1/jobs', { ...query, page_size }, signal)
-  let { jobs, total, next_page_token } = await page(1)
-  if (total === undefined && next_page_token) ({ jobs, total, next_page_token } = await page(COUNTED_MAX))
-  return { rows: total ?? jobs.length, more: total === undefined && Boolean(next_page_token) }
-}
-
-/** A count as one reads it. @param {Count} count @param {{counts: any}[]} groups those that are all in the list @param {string} queue */
-export function counted({ rows, more }, groups, queue) {
-  if (!more) return short(rows)
-  const known = groups.reduce((all, { counts }) => all + (counts[AT_LEAST[queue]] ?? 0), 0)
-  return `${short(Math.max(rows, known))}+`
-}
 
 /** Queues of runs have their own order, but for what executes. @param {string} queue */
 const hasOrder = (queue) => !OF_RUNS.has(queue) || queue === 'EXECUTING'

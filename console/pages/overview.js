@@ -8,8 +8,8 @@ import { short, span, spanMs } from '../app/show.js'
 import { t } from '../app/words.js'
 import { Card, Empty, Fill, Heading, OneGroup, State, Time, Trouble } from '../parts/basics.js'
 import { Chart, linesOf } from '../parts/chart.js'
+import { count, counted } from '../parts/counts.js'
 import { Schedule } from '../parts/schedule.js'
-import { count, counted } from './jobs.js'
 
 const LIVE_MS = 300_000
 const RANGES = /** @type {const} */ ({ live: LIVE_MS, hour: 3_600_000, day: 86_400_000 })
