@@ -14,7 +14,7 @@ use rocksdb::{
     DB, DBCompressionType, DBRecoveryMode, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
 };
 
-use super::{ONE_TABLE_A_FILE, files, usage};
+use super::{MANIFEST_BYTES_MAX, ONE_TABLE_A_FILE, files, usage};
 use crate::process::FileShares;
 use crate::store::engine::{Change, DiskUsage, EngineError, LogEngine, Records};
 
@@ -111,7 +111,7 @@ fn failed(error: rocksdb::Error) -> EngineError {
     EngineError(error.into_string())
 }
 
-fn options() -> Options {
+pub(super) fn options() -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.set_compression_type(DBCompressionType::None);
@@ -128,6 +128,7 @@ fn options() -> Options {
     options.set_max_background_jobs(2);
     options.set_bytes_per_sync(1 << 20);
     options.set_max_open_files(files(FileShares::now().log));
+    options.set_max_manifest_file_size(MANIFEST_BYTES_MAX);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Error);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);

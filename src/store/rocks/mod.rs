@@ -44,6 +44,10 @@ const BLOOM_BITS_PER_KEY: f64 = 10.0;
 /// The part of a memtable that its own filter takes: most looks for a new task key end there.
 const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
 
+/// A database notes each file that comes or goes, 15 MB a day at 1,000 jobs a second, and reads all that when it is opened. From
+/// this size on, or six times what its files need, it begins anew. RocksDB's own choice is a gigabyte.
+const MANIFEST_BYTES_MAX: usize = 2 << 20;
+
 /// What a JobTracker runs on.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RocksEngines;
@@ -364,7 +368,31 @@ fn options() -> Options {
     // Old runs are read once more, in their order and from disk, when they are forgotten: the system reads ahead of that.
     options.set_advise_random_on_open(false);
     options.set_max_open_files(files(FileShares::now().state));
+    options.set_max_manifest_file_size(MANIFEST_BYTES_MAX);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Error);
     options.get_options_from_string(ONE_TABLE_A_FILE).expect("an option of this version of RocksDB")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_notes_of_files_that_came_and_went_do_not_grow_for_ever() {
+        // The note of a file has its first and its last key.
+        const KEY_BYTES: usize = 64 << 10;
+        for options in [options(), log::options()] {
+            let dir = tempfile::tempdir().unwrap();
+            let db = DB::open(&options, dir.path()).unwrap();
+            for _ in 0..3 * MANIFEST_BYTES_MAX / (2 * KEY_BYTES) {
+                db.put(vec![1; KEY_BYTES], []).unwrap();
+                db.compact_range(None::<&[u8]>, None::<&[u8]>);
+            }
+            drop(db);
+            let current = std::fs::read_to_string(dir.path().join("CURRENT")).unwrap();
+            let bytes = std::fs::metadata(dir.path().join(current.trim())).unwrap().len();
+            assert!(bytes < 2 * MANIFEST_BYTES_MAX as u64, "{bytes} bytes");
+        }
+    }
 }
