@@ -1,6 +1,7 @@
 // Every page, in both languages and themes: accessible, without an error, and pictured. And how fast the first one is there.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { availableParallelism, loadavg } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
@@ -8,6 +9,7 @@ import { SHOTS, faultsOf, open, shared } from './reader.mjs'
 import { until } from './until.mjs'
 
 const FIRST_PAGE_BYTES_MAX = 100_000
+const USABLE_MS_MAX = 300
 
 /** Each page, by its picture's name. */
 const pages = (job, client) => ({
@@ -46,11 +48,11 @@ for (const locale of ['en', 'zh-CN'])
     }
   })
 
-test('the first page is small', { timeout: 90_000 }, async (t) => {
+test('the first page is small, and usable at once', { timeout: 90_000 }, async (t) => {
   const { url } = await shared()
   const files = new Map()
   const times = []
-  // The time is told and not judged: most of it is the browser's own, and follows the machine.
+  // The machine may be busy once, not each time.
   for (let round = 0; round < 8; round += 1) {
     const { page, close } = await open()
     if (!round) page.on('response', (answer) => files.set(answer.url(), answer))
@@ -73,6 +75,8 @@ test('the first page is small', { timeout: 90_000 }, async (t) => {
   }
   const best = Math.round(Math.min(...times))
   t.diagnostic(`usable after ${best} ms at best, of ${times.map(Math.round).join(', ')}`)
+  // Where others have the processors, the time says nothing of the page.
+  if (loadavg()[0] <= availableParallelism()) assert.ok(best < USABLE_MS_MAX, `${best} ms`)
 })
 
 test('all scripts of the first page are asked for at once', () => {
