@@ -56,7 +56,11 @@ export async function open(settings = {}) {
     },
     /** A picture of how far it came, for a test that failed. */
     failed: (name) => page.screenshot({ path: join(SHOTS, `failed ${name.replaceAll('/', ' ')}.png`) }).catch(() => {}),
-    close: () => context.close(),
+    close: async () => {
+      // A page asks until it is closed. An answer that a test is still making up would then throw, and fail the whole run.
+      await page.unrouteAll({ behavior: 'ignoreErrors' })
+      await context.close()
+    },
   }
   return reader
 }
