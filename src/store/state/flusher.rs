@@ -3,7 +3,7 @@
 //! State must never be durable ahead of its own log: after a power cut the log could then hold, at an index that the
 //! state has already taken in, another entry. So a layer waits until the log's own sync covers it. A large layer is durable
 //! once it is written. A small one is not yet; a flush begins when enough has gathered, runs in the database's background,
-//! and raises the durable index when it is over.
+//! and raises the durable index when it is over. The next one that forgets jobs is written like a large one, which frees their files.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -83,6 +83,8 @@ struct Target {
     written: Option<u64>,
     flushing: Option<u64>,
     unflushed_bytes: usize,
+    /// Such a flush has ended since the last layer that was durable at once.
+    was_flushed: bool,
     failed: Option<BaseError>,
 }
 
@@ -118,6 +120,7 @@ impl Shared {
             written: durable.get(),
             flushing: None,
             unflushed_bytes: 0,
+            was_flushed: false,
             failed: None,
         };
         let (target, queue) = (Mutex::new(target), Mutex::default());
@@ -259,7 +262,9 @@ impl Target {
         durable: &DurableIndex,
     ) -> Result<(), BaseError> {
         failpoint!("state::before_layer_write");
-        let is_durable = layer.bytes() >= policy.seal_bytes / LARGE_PART;
+        // Only a durable layer lets the files go that it has emptied. Right after a flush there is little to make durable with it.
+        let frees_files = self.was_flushed && layer.cleared().next().is_some();
+        let is_durable = frees_files || layer.bytes() >= policy.seal_bytes / LARGE_PART;
         if is_durable {
             self.base.write_durably(layer)?;
         } else {
@@ -268,7 +273,7 @@ impl Target {
         failpoint!("state::after_layer_write");
         self.written = Some(layer.last_index());
         if is_durable {
-            (self.flushing, self.unflushed_bytes) = (None, 0);
+            (self.flushing, self.unflushed_bytes, self.was_flushed) = (None, 0, false);
             durable.raise(layer.last_index());
             return Ok(());
         }
@@ -285,7 +290,7 @@ impl Target {
             && self.base.flush_ended()?
         {
             durable.raise(index);
-            self.flushing = None;
+            (self.flushing, self.was_flushed) = (None, true);
         }
         Ok(())
     }
@@ -483,7 +488,34 @@ impl Worker {
 #[cfg(all(test, feature = "server"))]
 mod tests {
     use super::*;
+    use crate::domain::JobId;
+    use crate::machine::Key;
     use crate::store::{RocksEngines, State, StateOptions};
+
+    #[test]
+    fn small_layers_that_forget_let_files_go_once_after_each_flush() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, durable) = (Arc::new(FlushedIndex::everything()), Arc::<DurableIndex>::default());
+        // Nobody else writes to its target, or looks at it while it is held.
+        let state =
+            State::open(dir.path(), Arc::new(RocksEngines), log, Arc::default(), StateOptions::production());
+        let state = state.unwrap();
+        let mut target = state.inner.shared.target.lock();
+        let job = |number| Key::Job(JobId::from_u64(number));
+        let layer = |index| Layer::of(index, [(job(100 + index), None)].into_iter());
+        let forgetting = |index| layer(index).with_cleared([(job(index), job(index + 1))]);
+        let policy = FlushPolicy::default();
+        target.write(&forgetting(1), &FlushPolicy { flush_bytes: 0, ..policy }, &durable).unwrap();
+        assert_eq!(durable.get(), None, "its flush is in the background");
+        while target.flushing.is_some() {
+            target.see_flush_end(&durable).unwrap();
+            std::thread::yield_now();
+        }
+        for (layer, durable_up_to) in [(layer(2), 1), (forgetting(3), 3), (forgetting(4), 3)] {
+            target.write(&layer, &policy, &durable).unwrap();
+            assert_eq!(durable.get(), Some(durable_up_to));
+        }
+    }
 
     #[test]
     fn who_asks_what_the_database_uses_does_not_wait_for_a_layer_that_is_written() {
