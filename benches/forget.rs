@@ -1,9 +1,9 @@
 //! What it costs one replica to forget a run, beside what it costs to run it: the machine, its layers on their way to disk, and the
 //! database's own work behind them, in processor time a job.
 //!
-//! Two replicas take the same jobs by turns, `--rounds N` times, after so many have ended as are kept (`--kept N`). One forgets a run
-//! for each that ends. The other forgets none, so it does the least that any way to forget could do. `--random-ids` gives task ids
-//! that come in no order.
+//! Three replicas take the same jobs by turns, `--rounds N` times, after so many have ended as are kept (`--kept N`). One forgets none,
+//! so it does the least that any way to forget could do. The others forget a run for each that ends: one by `Expire`, and one by
+//! `Forget`, whose search is the leader's alone and is counted apart. `--random-ids` gives task ids that come in no order.
 //!
 //! With `--hours N` it tells instead what the disk of one replica holds, hour by hour, at 1,000 jobs a second. Its clock runs as fast
 //! as the jobs can be applied.
@@ -24,10 +24,10 @@ use futures_util::stream;
 use openraft::storage::RaftStateMachine as _;
 use parking_lot::Mutex;
 use raftsman::domain::{Clock as _, Millis, SystemClock, Timestamp};
-use raftsman::machine::command::{RaiseLevel, SetLimits};
+use raftsman::machine::command::{Forget, RaiseLevel, SetLimits};
 use raftsman::machine::level;
 use raftsman::machine::limits::Limits;
-use raftsman::machine::{Command, LogEntry, Reply};
+use raftsman::machine::{Command, LogEntry, Reply, search};
 use raftsman::store::types::{Entry, Payload, log_id};
 use raftsman::store::{
     Applied, DurableIndex, FlushPolicy, FlushedIndex, Proposal, RocksEngines, State, StateMachine,
@@ -44,6 +44,8 @@ const BATCH: usize = 200;
 const SMALL_BATCH: usize = 10;
 /// A leader lets so many runs be forgotten at a time.
 const FORGOTTEN_TOGETHER: usize = 1_024;
+/// The name of the thread.
+const SEARCH: &str = "search";
 /// Some ten layers.
 const TURN_JOBS: u64 = 150_000;
 /// The clock of a replica goes on by a millisecond for each job.
@@ -68,28 +70,37 @@ fn main() -> anyhow::Result<()> {
 fn by_turns(kept: u64, has_random_ids: bool, rounds: u64) -> anyhow::Result<()> {
     // Whose turn it is not must seal no layer for its age.
     let flush = FlushPolicy { seal_age: Duration::from_secs(3_600), ..FlushPolicy::default() };
-    let mut forgetting = Replica::open(Some(kept), (BATCH, has_random_ids), flush)?;
-    let mut keeping = Replica::open(None, (BATCH, has_random_ids), flush)?;
-    // The first ones that are forgotten lie in files that no later ones resemble.
-    forgetting.pass(kept + 2 * TURN_JOBS);
-    keeping.pass(kept);
-    rest()?;
-    let (mut to_run, mut with_forgetting) = (0.0, 0.0);
-    for _ in 0..rounds {
-        to_run += keeping.turn("keeps all")? / rounds as f64;
-        with_forgetting += forgetting.turn("forgets  ")? / rounds as f64;
+    let open = |forgets| Replica::open((forgets, kept), (BATCH, has_random_ids), flush);
+    let mut replicas = [open(Forgets::Nothing)?, open(Forgets::ByExpire)?, open(Forgets::AsFound)?];
+    for replica in &mut replicas {
+        // The first ones that are forgotten lie in files that no later ones resemble.
+        replica.pass(kept + 2 * TURN_JOBS);
     }
-    let to_forget = with_forgetting - to_run;
-    println!(
-        "to run a job {to_run:.1} us, to forget it {to_forget:.1} us: {:.2} of that",
-        to_forget / to_run
-    );
+    rest()?;
+    let (mut all, mut to_search) = ([0.0; 3], 0.0);
+    for _ in 0..rounds {
+        for (replica, all) in replicas.iter_mut().zip(&mut all) {
+            let (own, search) = replica.turn()?;
+            *all += own / rounds as f64;
+            to_search += search / rounds as f64;
+        }
+    }
+    let [to_run, by_expire, as_found] = all;
+    println!("to run a job takes {to_run:.1} us; to forget it");
+    for (way, us) in [
+        ("by Expire, each replica", by_expire - to_run),
+        ("by Forget, each replica", as_found - to_run),
+        ("the search, the leader", to_search),
+        ("both, the mean of three", as_found - to_run + to_search / 3.0),
+    ] {
+        println!("  {way:24} {us:4.1} us, {:.2} of that", us / to_run);
+    }
     Ok(())
 }
 
 fn for_hours(kept: u64, has_random_ids: bool, hours: u64) -> anyhow::Result<()> {
     let flush = FlushPolicy::default();
-    let mut replica = Replica::open(Some(kept), (SMALL_BATCH, has_random_ids), flush)?;
+    let mut replica = Replica::open((Forgets::AsFound, kept), (SMALL_BATCH, has_random_ids), flush)?;
     let layer_jobs = u64::try_from(flush.seal_age.as_millis())?;
     for hour in 1..=hours {
         let mut look = || {
@@ -121,6 +132,13 @@ fn rest() -> anyhow::Result<()> {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Forgets {
+    Nothing,
+    ByExpire,
+    AsFound,
+}
+
 /// One state as a JobTracker has it, without a log before it, and its jobs.
 struct Replica {
     raft: StateMachine,
@@ -132,15 +150,16 @@ struct Replica {
     answered: Arc<Mutex<Vec<Reply>>>,
     index: u64,
     now: Timestamp,
-    /// Runs that ended since the last `Expire`; none if all are kept.
-    unforgotten: Option<usize>,
+    forgets: Forgets,
+    /// Runs that ended since old ones were forgotten last.
+    unforgotten: usize,
     runtime: tokio::runtime::Runtime,
     dir: tempfile::TempDir,
 }
 
 impl Replica {
     fn open(
-        kept: Option<u64>,
+        (forgets, finished_runs_max): (Forgets, u64),
         (batch, has_random_ids): (usize, bool),
         flush: FlushPolicy,
     ) -> anyhow::Result<Replica> {
@@ -159,15 +178,17 @@ impl Replica {
             answered,
             index: 0,
             now: SystemClock.wall(),
-            unforgotten: kept.map(|_| 0),
-            runtime: tokio::runtime::Builder::new_current_thread().build()?,
+            forgets,
+            unforgotten: 0,
+            runtime: tokio::runtime::Builder::new_current_thread()
+                .thread_name(SEARCH)
+                .thread_keep_alive(Duration::from_secs(3_600))
+                .build()?,
             dir,
         };
         replica.apply(vec![Command::RaiseLevel(RaiseLevel { to: level::NEWEST })]);
-        if let Some(finished_runs_max) = kept {
-            let limits = Limits { finished_runs_max, ..Limits::default() };
-            replica.apply(vec![Command::SetLimits(SetLimits { limits, instead_of: None })]);
-        }
+        let limits = Limits { finished_runs_max, ..Limits::default() };
+        replica.apply(vec![Command::SetLimits(SetLimits { limits, instead_of: None })]);
         let flow = Flow::open(batch, 10 * batch, |command| replica.apply(vec![command]).remove(0));
         replica.flow = Some(flow.with_random_ids(has_random_ids));
         Ok(replica)
@@ -191,30 +212,42 @@ impl Replica {
             flow.started(&self.apply(started));
             let Some(results) = flow.end() else { continue };
             self.apply(results);
-            self.unforgotten = self.unforgotten.map(|runs| runs + self.batch);
-            if self.unforgotten >= Some(FORGOTTEN_TOGETHER) {
-                self.unforgotten = Some(0);
-                self.apply(vec![Command::Expire]);
+            self.unforgotten += self.batch;
+            if self.unforgotten >= FORGOTTEN_TOGETHER && self.forgets != Forgets::Nothing {
+                self.unforgotten = 0;
+                let found = (self.forgets == Forgets::AsFound).then(|| self.search()).flatten();
+                self.apply(vec![found.map_or(Command::Expire, Command::Forget)]);
             }
         }
         self.flow = Some(flow);
     }
 
-    /// Tells what a job took each thread, and gives the sum in microseconds.
-    fn turn(&mut self, name: &str) -> anyhow::Result<f64> {
+    /// On a thread of its own, as a leader does.
+    fn search(&self) -> Option<Forget> {
+        let machine = Arc::clone(self.state.machine());
+        let found = self.runtime.block_on(self.runtime.spawn_blocking(move || search(&machine)));
+        found.expect("it does not panic").expect("the disk does not fail")
+    }
+
+    /// Tells what a job took each thread. Gives the sum without the search, and the search, in microseconds.
+    fn turn(&mut self) -> anyhow::Result<(f64, f64)> {
         let before: BTreeMap<String, u64> = usage::cpu_us_by_thread()?;
         self.pass(TURN_JOBS);
         rest()?;
-        print!("{name}");
-        let mut sum = 0.0;
+        print!("{:8}", format!("{:?}", self.forgets));
+        let (mut sum, mut search) = (0.0, 0.0);
         for (thread, us) in usage::cpu_us_by_thread()? {
             let us = (us - before.get(&thread).copied().unwrap_or(0)) as f64 / TURN_JOBS as f64;
-            sum += us;
+            *(if thread == SEARCH { &mut search } else { &mut sum }) += us;
             if us > 0.0 {
                 print!("  {thread} {us:5.2}");
             }
         }
-        println!("  all {sum:5.2} us a job, {} MiB on disk", usage::disk_bytes(self.dir.path()) >> 20);
-        Ok(sum)
+        println!(
+            "  all {:5.2} us a job, {} MiB on disk",
+            sum + search,
+            usage::disk_bytes(self.dir.path()) >> 20
+        );
+        Ok((sum, search))
     }
 }

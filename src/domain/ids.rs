@@ -118,6 +118,13 @@ position_id!(
     /// What was submitted; kept through replacement, retries and all cycles.
     JobId
 );
+impl JobId {
+    /// The least id after this one, which ends a range that has it.
+    #[cfg(feature = "machine")]
+    pub(crate) const fn next(self) -> JobId {
+        JobId::from_u64(self.as_u64().saturating_add(1))
+    }
+}
 position_id!(
     /// One attempt at a run by one TaskTracker. It is the fencing token.
     ExecutionId

@@ -92,6 +92,7 @@ mod command_tag {
     pub(super) const SET_TOKEN: u8 = 45;
     pub(super) const BY: u8 = 46;
     pub(super) const NOTE: u8 = 47;
+    pub(super) const FORGET: u8 = 48;
 
     /// Those that have a second version.
     pub(super) const GROWN: &[u8] = &[SUBMIT, UPDATE, SET_LIMITS];
@@ -217,6 +218,7 @@ fn put_command(out: &mut BytesMut, command: &Command) {
         }
         Command::By(By { actor, act }) => put_frame(out, t::BY, &(actor, encode_command(act)), &[]),
         Command::Note(c) => put_frame(out, t::NOTE, c, &[]),
+        Command::Forget(c) => put_frame(out, t::FORGET, c, &[]),
     }
 }
 
@@ -239,6 +241,7 @@ fn take_command<'a>(rest: &mut &'a [u8], whole: &'a Bytes) -> Result<Command, Co
         t::TICK => frame.body::<()>().map(|()| Command::Tick)?,
         t::BIZ_LOG => Command::BizLog(frame.body()?),
         t::EXPIRE => frame.body::<()>().map(|()| Command::Expire)?,
+        t::FORGET => Command::Forget(frame.body()?),
         t::SET_LIMITS if frame.is_grown => {
             type Added = (Option<AddedLimits>, Option<AddedLimits>);
             let (set, (limits, instead_of)): (SetLimits, Added) = frame.body()?;

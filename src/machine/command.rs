@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::alarm::{AlarmNews, AlarmReading};
 use super::audit::Note;
 use super::depth::Depth;
-use super::limits::Limits;
+use super::limits::{FORGET_MAX, Limits};
 use super::stats::{Histogram, JobTrackerStats, TrackerStats};
 use super::token::SetToken;
 use crate::domain::{
@@ -68,6 +68,7 @@ pub enum Command {
     SetToken(SetToken),
     By(By),
     Note(Note),
+    Forget(Forget),
 }
 
 /// How a mutating request is recognised when it comes again.
@@ -507,6 +508,57 @@ pub enum FeedbackWhich {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteGroup {
     pub node_group: NodeGroup,
+}
+
+/// `Expire`, with what the leader found of the jobs that go.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Forget {
+    /// The entry after which all this was so.
+    pub seen: u64,
+    /// How many of its oldest runs each node group forgets, by name; at most [`FORGET_MAX`] in all.
+    pub runs: Vec<(NodeGroup, u32)>,
+    /// In the order of their ids.
+    pub jobs: Vec<Stretch>,
+    /// The task keys that these jobs hold.
+    pub tasks: Vec<FreeTasks>,
+}
+
+/// From one id up to but without another there are so many jobs, and all are plain: each ran once, that run goes, and the job log has
+/// nothing of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stretch {
+    pub from: JobId,
+    pub to: JobId,
+    pub jobs: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FreeTasks {
+    pub node_group: NodeGroup,
+    /// In their order, each up to but without the second one. No other job holds a key in them.
+    pub ranges: Vec<(TaskId, TaskId)>,
+    pub alone: Vec<TaskId>,
+}
+
+impl Forget {
+    /// Whether a job is in one of the stretches.
+    pub(super) fn has(&self, job: JobId) -> bool {
+        let stretch = self.jobs.get(self.jobs.partition_point(|stretch| stretch.to <= job));
+        stretch.is_some_and(|stretch| stretch.from <= job)
+    }
+
+    /// Whether it has the shape that is told here.
+    pub(super) fn is_in_order(&self) -> bool {
+        let tasks_ascend = |free: &FreeTasks| {
+            free.ranges.iter().all(|(from, to)| from < to)
+                && free.ranges.is_sorted_by(|one, next| one.1 <= next.0)
+        };
+        self.runs.is_sorted_by(|(one, _), (next, _)| one < next)
+            && self.runs.iter().all(|(_, runs)| *runs > 0)
+            && self.runs.iter().map(|(_, runs)| u64::from(*runs)).sum::<u64>() <= FORGET_MAX as u64
+            && self.jobs.iter().flat_map(|stretch| [stretch.from, stretch.to]).is_sorted()
+            && self.tasks.iter().all(tasks_ascend)
+    }
 }
 
 /// Alarms that begin, go on or end, as the leader found.

@@ -19,4 +19,6 @@ pub enum Effect {
     Feedback(NodeGroup),
     /// More is old enough to be forgotten than one `Expire` may remove.
     MoreToExpire,
+    /// What the leader found for `Forget` was of no use, so each replica looked for itself.
+    NotAsFound,
 }

@@ -113,11 +113,11 @@ impl<V> Tasks<V> {
         InOrder { tasks: self, range, early, first: None, sorted, rest: None, together: SORTED_TOGETHER }
     }
 
-    /// Whether `is` holds for any of a range: their order does not matter.
-    fn any(&self, range: &Range<TaskId>, is: impl Fn(&V) -> bool) -> bool {
-        let within = |(task, value): (&TaskId, &V)| range.contains(task) && is(value);
-        let mut early = walk(&self.early, Some(range.clone()).filter(is_some));
-        early.any(|(_, value)| is(value)) || !self.is_outside(range) && self.by_id.iter().any(within)
+    /// The same in no order, which takes no sorting.
+    fn unsorted(&self, range: Range<TaskId>) -> impl Iterator<Item = (&TaskId, &V)> {
+        let early = walk(&self.early, Some(range.clone()).filter(is_some));
+        let others = (!self.is_outside(&range)).then_some(&self.by_id).into_iter().flatten();
+        early.chain(others.filter(move |(task, _)| range.contains(*task)))
     }
 
     /// Whether all but the early ones lies before the range, or after it.
@@ -311,7 +311,19 @@ impl<V> KeyMap<V> {
         }
         let range = within(Bound::Included(from), to, tag::TASK_KEY, whole_task_key);
         range.is_some()
-            && groups_within(&self.task_keys, range).any(|(_, range, tasks)| tasks.any(&range, &is))
+            && groups_within(&self.task_keys, range)
+                .any(|(_, range, tasks)| tasks.unsorted(range).any(|(_, value)| is(value)))
+    }
+
+    /// A node group's task keys from one up to but without another, in no order.
+    pub(super) fn tasks_of<'a>(
+        &'a self,
+        group: &NodeGroup,
+        from: &TaskId,
+        to: &TaskId,
+    ) -> impl Iterator<Item = (&'a TaskId, &'a V)> + use<'a, V> {
+        let range = (Bound::Included(from.clone()), Bound::Excluded(to.clone()));
+        self.task_keys.get(group).map(|tasks| tasks.unsorted(range)).into_iter().flatten()
     }
 
     /// Of each node group a task id that none is after.
@@ -487,7 +499,7 @@ mod tests {
             let range = (from.map(task), to.map(task));
             let is_odd = |at: &usize| at % 2 == 1;
             let any_odd = known.iter().any(|(task, at)| range.contains(task) && is_odd(at));
-            prop_assert_eq!(tasks.any(&range, is_odd), any_odd);
+            prop_assert_eq!(tasks.unsorted(range.clone()).any(|(_, value)| is_odd(value)), any_odd);
             let expected: Vec<_> = known.iter().filter(|(task, _)| range.contains(*task)).collect();
             let (mut walk, mut expected) = (tasks.within(range), expected.into_iter());
             for forward in forward {

@@ -51,6 +51,10 @@ impl Slot {
         }
     }
 
+    fn adds(&self) -> bool {
+        matches!(self, Slot::Born(_) | Slot::Changed(_))
+    }
+
     fn is_change(&self) -> bool {
         !matches!(self, Slot::Kept(_))
     }
@@ -111,7 +115,17 @@ impl Layer {
 
     /// Whether there are rows of a range that the disk has not, or not so.
     pub(super) fn adds_some(&self, from: &Key, to: &Key) -> bool {
-        self.rows.any(from, to, |slot| matches!(slot, Slot::Born(_) | Slot::Changed(_)))
+        self.rows.any(from, to, Slot::adds)
+    }
+
+    /// Which these are among a node group's task keys, in no order.
+    pub(super) fn added_tasks<'a>(
+        &'a self,
+        group: &NodeGroup,
+        from: &TaskId,
+        to: &TaskId,
+    ) -> impl Iterator<Item = &'a TaskId> + use<'a> {
+        self.rows.tasks_of(group, from, to).filter(|(_, slot)| slot.adds()).map(|(task, _)| task)
     }
 
     /// What went in ranges.

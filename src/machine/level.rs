@@ -11,6 +11,7 @@
 //! | 3 | the release with tokens | `SetToken`: who may call is in the log |
 //! | 4 | the release with an audit | `By`: who wanted an act is in the log, and `Note` what no other command does; the limits of the audit; who submitted a job, and its secret params; alarms that the first release does not know |
 //! | 5 | the release that forgets in ranges | `Expire` takes jobs away together that lie side by side |
+//! | 6 | the release whose leader looks for what is old | `Forget`: replicas do not read the jobs that they forget |
 
 use super::Command;
 use super::command::Update;
@@ -27,8 +28,10 @@ pub const TOKENS: u32 = 3;
 pub const AUDIT: u32 = 4;
 /// `Expire` forgets jobs in ranges.
 pub const TOGETHER: u32 = 5;
+/// `Command::Forget` may be in the log.
+pub const FORGET: u32 = 6;
 /// The highest that this release knows.
-pub const NEWEST: u32 = 5;
+pub const NEWEST: u32 = 6;
 
 impl Command {
     /// From which level on it may be in the log.
@@ -77,6 +80,7 @@ impl Command {
             Command::RaiseLevel(_) => FIRST,
             Command::Once(once) => once.act.level().max(ONCE),
             Command::SetToken(_) => TOKENS,
+            Command::Forget(_) => FORGET,
             Command::By(by) => by.act.level().max(AUDIT),
         }
     }

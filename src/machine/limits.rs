@@ -35,6 +35,10 @@ pub const CLIENT_WINDOW: u64 = 1024;
 pub const EXPIRE_MAX: usize = 1024;
 /// Runs that it may forget where they go together, which takes a millisecond or two.
 pub const EXPIRE_TOGETHER_MAX: usize = 2 * EXPIRE_MAX;
+/// Runs that one `Forget` may forget: more than end while one is searched for and agreed on.
+pub const FORGET_MAX: usize = 16 * EXPIRE_MAX;
+/// Fewer rows that lie side by side go one by one. Tests are to see ranges often.
+pub(super) const TOGETHER_MIN: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 32 };
 
 /// Feedback that one command may be about.
 pub const FEEDBACK_BATCH_MAX: usize = 1024;

@@ -45,6 +45,7 @@ mod restore;
 pub mod row;
 mod rows;
 mod scan;
+mod search;
 pub mod series;
 pub mod stats;
 mod stopped;
@@ -81,6 +82,7 @@ pub use query::{LogView, LogWhat, Page, RunState, RunView};
 pub use reply::Reply;
 pub use restore::{Missed, NoIdsLeft, Restore};
 pub use rows::Rows;
+pub use search::search;
 pub use tables::Tables;
 
 use crate::domain::Timestamp;

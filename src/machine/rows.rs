@@ -12,13 +12,14 @@ use bytes::Bytes;
 use super::base::{Base, BaseError};
 use super::catalogue::Signs;
 use super::cleared::Cleared;
+use super::command::Stretch;
 use super::key::Key;
 use super::layer::Layer;
 use super::row::{MetaRow, Row};
 use super::scan::{Newest, Scan};
 use super::tables::decode;
 use super::task_ends::TaskEnds;
-use crate::domain::{NodeGroup, RunId, Timestamp};
+use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 
 /// All rows, as they are or as they were at one moment.
 #[derive(Debug)]
@@ -141,6 +142,26 @@ impl Rows<'_> {
             left.push((at, to.clone()));
         }
         Some(left)
+    }
+
+    /// Whether the layers have a job of a stretch, or a line of the job log about one, that the disk has not, or not so.
+    pub(super) fn adds_to_jobs(&self, Stretch { from, to, .. }: &Stretch) -> bool {
+        let line = |job: &JobId| Key::JobLog(RunId { job: *job, number: 0 }, Position::MIN);
+        let ranges = [(Key::Job(*from), Key::Job(*to)), (line(from), line(to))];
+        self.newest_first().any(|layer| ranges.iter().any(|(from, to)| layer.adds_some(from, to)))
+    }
+
+    /// The same for each range of a node group's task keys; the ranges are in their order.
+    pub(super) fn adds_to_tasks(&self, group: &NodeGroup, ranges: &[(TaskId, TaskId)]) -> Vec<bool> {
+        let mut adds = vec![false; ranges.len()];
+        let (Some((first, _)), Some((_, end))) = (ranges.first(), ranges.last()) else { return adds };
+        for task in self.newest_first().flat_map(|layer| layer.added_tasks(group, first, end)) {
+            let place = ranges.partition_point(|(_, to)| to <= task);
+            if ranges.get(place).is_some_and(|(from, _)| from <= task) {
+                adds[place] = true;
+            }
+        }
+        adds
     }
 
     /// The keys of a range that went by themselves, as the disk has them, in order.

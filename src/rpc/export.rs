@@ -111,7 +111,7 @@ fn command(command: &Command) -> Value {
             let lines: Vec<Value> = log.lines.iter().map(lines).collect();
             json!({"biz_log": {"executions": lines}})
         }
-        Command::Expire => json!({"expire": {}}),
+        Command::Expire | Command::Forget(_) => json!({"expire": {}}),
         Command::SetLimits(set) => json!({"set_limits": self::limits(&set.limits)}),
         Command::FeedbackHeard(heard) => json!({"feedback_heard": {
             "client_group": text(&heard.client_group), "runs": runs(&heard.runs),

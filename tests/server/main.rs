@@ -12,6 +12,7 @@ mod cluster;
 mod connections;
 mod fail_store;
 mod feedback;
+mod forgetting;
 mod gates;
 mod hears;
 mod holds;

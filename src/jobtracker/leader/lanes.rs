@@ -91,6 +91,12 @@ pub fn weight(command: &Command) -> usize {
         | Command::SetSlots(_)
         | Command::FeedbackRetry(_)
         | Command::FeedbackDrop(_) => 0,
+        Command::Forget(found) => {
+            let ends = found.tasks.iter().flat_map(|free| &free.ranges).flat_map(|(from, to)| [from, to]);
+            let tasks = ends.chain(found.tasks.iter().flat_map(|free| &free.alone));
+            32 * (found.runs.len() + found.jobs.len())
+                + tasks.map(|task| 2 + task.as_str().len()).sum::<usize>()
+        }
         Command::FeedbackHeard(heard) => 16 * heard.runs.len(),
         Command::FeedbackFailed(failed) => {
             failed.failures.iter().map(|failure| 24 + failure.error.len()).sum()

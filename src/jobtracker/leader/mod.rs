@@ -28,7 +28,7 @@ use crate::dispatch::Patience;
 use crate::dispatch::planner::{self, Unplanned};
 use crate::domain::{Clock, Millis, Timestamp};
 use crate::failpoint::failpoint;
-use crate::machine::{Applied, BaseError};
+use crate::machine::{Applied, BaseError, search};
 use crate::planted::{self, Bug};
 use crate::raft::{Leadership, ProposeError, RaftNode};
 use crate::store::{State, blocking};
@@ -156,6 +156,7 @@ impl Office<'_> {
             self.propose();
             self.leading.tell_clients(now, self.time())?;
             self.ask_calendar()?;
+            self.search_old_runs();
             let sleep = tokio::time::sleep(self.until_next());
             tokio::select! {
                 Some((entry, proposed, result)) = self.in_flight.next() => {
@@ -224,6 +225,20 @@ impl Office<'_> {
             }
         });
         Ok(())
+    }
+
+    /// On a thread of its own too: it reads thousands of jobs from disk.
+    fn search_old_runs(&mut self) {
+        if !self.leading.begin_search() {
+            return;
+        }
+        let (own, machine) = (self.own.clone(), Arc::clone(self.desk.state.machine()));
+        tokio::spawn(async move {
+            // A disk that fails here fails `Expire` as well, and that ends the node.
+            let found = blocking(move || search(&machine).ok().flatten()).await;
+            // A term that is over forgets nothing.
+            let _ = own.send(ToLeader::Found(found.ok().flatten()));
+        });
     }
 
     fn until_next(&self) -> Duration {

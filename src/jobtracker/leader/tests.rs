@@ -17,8 +17,9 @@ use crate::domain::{
     RepeatSchedule, Schedule, SystemClock, TaskId, Timestamp,
 };
 use crate::jobtracker::session::{ExecutionResult, FromTracker, Hello, Lines, ToTracker};
-use crate::machine::command::{Cancel, JobRef, RequestKey, Submit};
-use crate::machine::{Base, BaseError, Command, Machine, RawRow, Reply};
+use crate::machine::command::{Cancel, JobRef, RaiseLevel, RequestKey, SetLimits, Submit};
+use crate::machine::limits::Limits;
+use crate::machine::{Base, BaseError, Command, Machine, RawRow, Reply, level};
 
 /// Nothing is ever flushed.
 #[derive(Debug)]
@@ -313,6 +314,32 @@ fn forgetting_waits_while_a_backlog_is_worked_off_unless_the_disk_is_nearly_full
         let forgot = term.commit().iter().any(|command| matches!(command, Command::Expire));
         assert_eq!(forgot, forgets, "{waiting} waiting, disk low: {disk_low}");
     }
+}
+
+#[test]
+fn old_runs_are_searched_for_one_search_at_a_time_where_all_nodes_know_forget() {
+    let mut term = Term::begin();
+    let limits = Limits { finished_runs_max: 1, ..Limits::default() };
+    term.ask(Command::SetLimits(SetLimits { limits, instead_of: None }));
+    let is_searched = |term: &mut Term, task: &str| {
+        for task in [format!("{task}1"), format!("{task}2")] {
+            term.submit(&task);
+            term.cancel(&task);
+        }
+        term.now += Duration::from_secs(10);
+        term.leading.tick(term.now);
+        (term.leading.begin_search(), term.commit().contains(&Command::Expire))
+    };
+    assert_eq!(is_searched(&mut term, "a"), (false, true), "an older node would stop at it");
+    term.ask(Command::RaiseLevel(RaiseLevel { to: level::FORGET }));
+    assert_eq!(is_searched(&mut term, "b"), (true, false));
+    assert_eq!(is_searched(&mut term, "c"), (false, false), "it would find the same");
+    term.say(ToLeader::Found(None));
+    let (_, proposed) = term.leading.close_entry(term.now, term.at).expect("what is found is proposed");
+    term.leading.applied(term.now, proposed, Err(Outcome::Unknown)).expect("memory");
+    assert_eq!(is_searched(&mut term, "d"), (true, false), "whatever became of the last one");
+    term.say(ToLeader::Found(None));
+    assert!(term.commit().contains(&Command::Expire));
 }
 
 #[test]

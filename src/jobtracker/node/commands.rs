@@ -257,6 +257,7 @@ pub fn lane_of(command: &Command) -> Lane {
         | Command::Plan(_)
         | Command::Tick
         | Command::Expire
+        | Command::Forget(_)
         | Command::SetAlarms(_)
         | Command::AlarmsTold(_)
         | Command::FeedbackHeard(_)

@@ -24,6 +24,7 @@ use super::row::{
     AnswerRow, BodyRow, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, Hold, JobAct, JobLogKind,
     JobLogRow, JobRow, LedgerRow, LiveRun, MetaRow, PeriodicRow, RequestRow, Row, TrackerRow, Why,
 };
+use super::rows::Rows;
 use super::stats::GroupStats;
 use super::tables::Tables;
 use super::token::TokenRow;
@@ -170,6 +171,12 @@ impl<'a> Change<'a> {
     /// When the first run of a group from `from` on ended that was there before this command; now, if there is none.
     pub(super) fn first_finished(&self, group: &NodeGroup, from: Timestamp) -> Result<Timestamp, BaseError> {
         self.tables.first_finished(group, from)
+    }
+
+    /// The rows before this command, if their layers have all that was written after an entry. Whether they do differs between
+    /// replicas, so it may save a look and must not change a result.
+    pub(super) fn layers_since(&self, index: u64) -> Option<&'a Rows<'static>> {
+        (self.tables.on_disk_up_to() <= index).then_some(&self.tables.rows)
     }
 
     /// The indexes as they were before this command.

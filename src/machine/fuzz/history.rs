@@ -41,7 +41,9 @@ pub(crate) fn log(data: &[u8]) -> usize {
         }
         let length = u16::from_le_bytes([source.byte(), source.byte()]);
         let bytes = Bytes::copy_from_slice(source.slice(length.into()));
-        let Ok(entry) = codec::decode_entry(bytes) else { continue };
+        let Ok(mut entry) = codec::decode_entry(bytes) else { continue };
+        // Replicas believe it, since nobody but the leader's own search makes one.
+        entry.commands.retain(|command| !matches!(command, Command::Forget(_)));
         apply(&mut machine, index, &entry);
     }
     machine.active_bytes()

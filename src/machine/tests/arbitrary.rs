@@ -22,10 +22,11 @@ use crate::machine::audit::{
 use crate::machine::command::{
     AlarmChange, AlarmState, AlarmTold, AlarmsTold, BizLog, By, Cancel, ClientOpen, Command, Complete,
     Completion, DeleteGroup, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure,
-    FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, GroupSample, JobPlan, JobRef, JobTrackerSample,
-    LogEntry, OfflineReason, OnJob, Once, PauseQueue, Plan, RaiseLevel, Reclaim, ReclaimReason, RequestKey,
-    ResumeQueue, Retry, RetryOf, Return, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats,
-    Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
+    FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, Forget, FreeTasks, GroupSample, JobPlan,
+    JobRef, JobTrackerSample, LogEntry, OfflineReason, OnJob, Once, PauseQueue, Plan, RaiseLevel, Reclaim,
+    ReclaimReason, RequestKey, ResumeQueue, Retry, RetryOf, Return, SetAlarms, SetLimits, SetSlots,
+    SilenceAlarm, SkippedRange, Stats, Stretch, Submit, Terminate, TrackerOffline, TrackerOnline,
+    TrackerSample, Undrain, Update,
 };
 use crate::machine::limits::Limits;
 use crate::machine::reply::{
@@ -602,7 +603,27 @@ pub(super) fn command() -> BoxedStrategy<Command> {
     ];
     let by = (actor(), act).prop_map(|(actor, act)| Command::By(By { actor, act: Box::new(act) }));
     let level = any::<u32>().prop_map(|to| Command::RaiseLevel(RaiseLevel { to }));
-    prop_oneof![asked, rest, feedback_command(), held(), alarm_command(), once, level, set_token(), by]
+    prop_oneof![
+        asked,
+        rest,
+        feedback_command(),
+        held(),
+        alarm_command(),
+        once,
+        level,
+        set_token(),
+        by,
+        forget()
+    ]
+    .boxed()
+}
+
+fn forget() -> BoxedStrategy<Command> {
+    let stretch = (job(), job(), any::<u32>()).prop_map(|(from, to, jobs)| Stretch { from, to, jobs });
+    let free = (group(), vec((task(), task()), 0..2), vec(task(), 0..3))
+        .prop_map(|(node_group, ranges, alone)| FreeTasks { node_group, ranges, alone });
+    (any::<u64>(), vec((group(), any::<u32>()), 0..3), vec(stretch, 0..3), vec(free, 0..2))
+        .prop_map(|(seen, runs, jobs, tasks)| Command::Forget(Forget { seen, runs, jobs, tasks }))
         .boxed()
 }
 

@@ -7,6 +7,7 @@ mod budget;
 mod codec;
 mod determinism;
 mod finding;
+mod forgetting;
 mod listing;
 mod memory_base;
 mod model;

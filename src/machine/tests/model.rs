@@ -365,7 +365,8 @@ impl Model {
                 self.tick();
                 Reply::Done
             }
-            Command::BizLog(_) => Reply::Done,
+            // `Expire` follows it, and leaves the same with or without it.
+            Command::BizLog(_) | Command::Forget(_) => Reply::Done,
             Command::Expire => {
                 self.expire();
                 Reply::Done

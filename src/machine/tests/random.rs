@@ -24,21 +24,25 @@ use crate::machine::alarm::{AlarmNews, AlarmReading};
 use crate::machine::command::{
     AlarmChange, AlarmState, AlarmTold, AlarmsTold, BizLog, By, Cancel, ClientOpen, Command, Complete,
     Completion, DeleteGroup, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure,
-    FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, GroupSample, JobPlan, JobRef, JobTrackerSample,
-    LogEntry, OfflineReason, OnJob, Once, PauseQueue, Plan, RaiseLevel, Reclaim, ReclaimReason, RequestKey,
-    ResumeQueue, Retry, RetryOf, Return, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats,
-    Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
+    FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, Forget, GroupSample, JobPlan, JobRef,
+    JobTrackerSample, LogEntry, OfflineReason, OnJob, Once, PauseQueue, Plan, RaiseLevel, Reclaim,
+    ReclaimReason, RequestKey, ResumeQueue, Retry, RetryOf, Return, SetAlarms, SetLimits, SetSlots,
+    SilenceAlarm, SkippedRange, Stats, Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample,
+    Undrain, Update,
 };
 use crate::machine::level::NEWEST;
 use crate::machine::limits::Limits;
 use crate::machine::reply::Reply;
 use crate::machine::row::{FeedbackState, LiveState, NodeEvent, Rhythm, Row};
-use crate::machine::{Key, Layer, Machine, NoBase};
+use crate::machine::search::{Oldest, Read};
+use crate::machine::{Effect, Key, Layer, Machine, NoBase};
 
 const SEEDS: u64 = 32;
 /// These meet all rare things; the first ones do not.
 const SEED_FIRST: u64 = 33;
 const STEPS: usize = 550;
+/// The model has no budget, so the machine gets enough of them.
+const EXPIRES: usize = 8;
 /// The calendar of all cron jobs: an instant each this many milliseconds.
 const PERIOD: u64 = 700;
 
@@ -105,6 +109,8 @@ const RARE: &[(&str, u64)] = &[
     ("time went back", 50),
     ("series forgotten", 100),
     ("forgotten together", 20),
+    ("forgotten as found", 20),
+    ("not as found", 5),
 ];
 
 #[test]
@@ -134,7 +140,7 @@ fn machine_model_and_disk_agree_on_random_commands() {
 }
 
 /// splitmix64 (Steele, Lea and Flood, 2014).
-struct Chance(u64);
+pub(super) struct Chance(pub(super) u64);
 
 impl Chance {
     fn next(&mut self) -> u64 {
@@ -144,11 +150,11 @@ impl Chance {
         x ^ (x >> 31)
     }
 
-    fn below(&mut self, n: u64) -> u64 {
+    pub(super) fn below(&mut self, n: u64) -> u64 {
         self.next() % n
     }
 
-    fn one_in(&mut self, n: u64) -> bool {
+    pub(super) fn one_in(&mut self, n: u64) -> bool {
         self.below(n) == 0
     }
 
@@ -169,6 +175,12 @@ struct World {
     alarm_chance: Chance,
     /// Of its own, so that what is repeated changes no other choice.
     once_chance: Chance,
+    /// Of its own too.
+    search_chance: Chance,
+    /// A search between its steps, and what the last one found.
+    oldest: Option<Oldest>,
+    read: Option<Read>,
+    found: Option<Forget>,
     at: u64,
     memory: Machine,
     model: Model,
@@ -194,6 +206,10 @@ impl World {
             is_upgraded: seed.is_multiple_of(2),
             alarm_chance: Chance(!seed),
             once_chance: Chance(seed.rotate_left(32)),
+            search_chance: Chance(seed.rotate_left(16)),
+            oldest: None,
+            read: None,
+            found: None,
             at: 1_000_000,
             memory: Machine::open(Arc::new(NoBase)).unwrap(),
             model: Model::default(),
@@ -210,29 +226,53 @@ impl World {
             // First, since the model does not count the ids of the job log's lines.
             commands.insert(0, self.alarm());
         }
+        let found = self.found.take_if(|_| commands.last() == Some(&Command::Expire));
+        let forgets = found.is_some();
+        if let Some(found) = found {
+            commands.insert(commands.len() - EXPIRES, Command::Forget(found));
+        }
         if self.log.is_empty() && self.is_upgraded {
             commands.insert(0, Command::RaiseLevel(RaiseLevel { to: NEWEST }));
         }
         let entry = LogEntry { at: Timestamp::from_millis(self.at), commands };
         let index = self.memory.applied_index() + 1 + self.chance.below(2);
-        let replies = self.memory.apply(index, &entry).unwrap().replies;
+        let applied = self.memory.apply(index, &entry).unwrap();
+        let replies = &applied.replies;
         let expected = self.model.apply(index, &entry);
-        assert_eq!(replies, expected, "machine and model, after {index}: {entry:#?}");
-        assert_eq!(
-            self.disk.machine.apply(index, &entry).unwrap().replies,
-            replies,
-            "on disk, after {entry:?}"
-        );
+        assert_eq!(*replies, expected, "machine and model, after {index}: {entry:#?}");
+        assert_eq!(self.disk.machine.apply(index, &entry).unwrap(), applied, "on disk, after {entry:?}");
         assert_eq!(self.disk.machine.digest(), self.memory.digest(), "after {entry:?}");
-        for reply in &replies {
+        for reply in replies {
             if let Reply::Dispatched(dispatched) = reply {
                 self.executions.extend(dispatched.pushes.iter().map(|push| (push.execution, push.run)));
             }
         }
         self.log.push((index, entry));
         self.disk_works();
-        if self.chance.one_in(16) {
+        if forgets {
+            let is_used = !applied.effects.contains(&Effect::NotAsFound);
+            self.rare(if is_used { "forgotten as found" } else { "not as found" }, 1);
+        }
+        if self.chance.one_in(16) || forgets {
             self.compare();
+        }
+        while self.is_upgraded && !self.search_chance.one_in(3) {
+            self.search_goes_on();
+        }
+    }
+
+    /// One step of the leader's search. The machine in memory never takes its word, and the one on disk mostly does.
+    fn search_goes_on(&mut self) {
+        let tables = self.disk.machine.tables();
+        if let Some(oldest) = self.oldest.take() {
+            self.read = oldest.read().unwrap();
+        } else if let Some(read) = self.read.take() {
+            // Some stay for long, so that much happens to what they tell of.
+            if !read.is_overtaken(tables) && (self.found.is_none() || self.search_chance.one_in(8)) {
+                self.found = read.found(tables).unwrap();
+            }
+        } else {
+            self.oldest = Some(tables.oldest().unwrap());
         }
     }
 
@@ -277,6 +317,7 @@ impl World {
     fn open_again(&mut self) {
         let disk = &mut self.disk;
         disk.sealed.clear();
+        (self.oldest, self.read) = (None, None);
         disk.machine = Machine::open(Arc::clone(&disk.base) as _).unwrap();
         let durable = disk.machine.applied_index();
         let lost: Vec<_> = self.log.iter().filter(|(index, _)| *index > durable).collect();
@@ -308,7 +349,10 @@ impl World {
         }
         let mut first = Machine::open(Arc::new(NoBase)).unwrap();
         for (index, entry) in &self.log {
-            let commands = entry.commands.iter().filter(|command| !matches!(command, Command::RaiseLevel(_)));
+            let commands = entry
+                .commands
+                .iter()
+                .filter(|command| !matches!(command, Command::RaiseLevel(_) | Command::Forget(_)));
             first.apply(*index, &LogEntry { at: entry.at, commands: commands.cloned().collect() }).unwrap();
         }
         assert_eq!(rows(&self.memory), rows(&first));
@@ -337,8 +381,7 @@ impl World {
             81 | 82 => vec![self.reclaim()],
             83..=85 => vec![self.terminate()],
             86..=88 => vec![self.retry()],
-            // The model has no budget, so the machine gets enough of them.
-            89 | 90 => vec![Command::Expire; 8],
+            89 | 90 => vec![Command::Expire; EXPIRES],
             91 => vec![self.limits()],
             92 => vec![self.held(), self.held(), self.dispatch()],
             93 => vec![Command::ClientOpen(ClientOpen { identity: Identity::new("c").unwrap() })],

@@ -135,6 +135,7 @@ fn effect(tables: &Tables, effect: &Effect) -> String {
         Effect::Held(session) => format!("told {session}"),
         Effect::NeedsPlan(job) => format!("needs plan {job}"),
         Effect::MoreToExpire => "more to expire".into(),
+        Effect::NotAsFound => "not as found".into(),
         Effect::Feedback(group) => format!("feedback {group}"),
         Effect::Finished(RunId { job, number: u64::MAX }) => format!("{job} ends"),
         Effect::Finished(run) => match tables.get(&Key::Ledger(*run)) {

@@ -368,7 +368,11 @@ impl Office {
             }
             Effect::NeedsPlan(_) => self.needs_plan = true,
             // What a TaskTracker is told of its slots is for people: it is given no more than the tables let it have.
-            Effect::Held(_) | Effect::Finished(_) | Effect::MoreToExpire | Effect::Feedback(_) => {}
+            Effect::Held(_)
+            | Effect::Finished(_)
+            | Effect::MoreToExpire
+            | Effect::NotAsFound
+            | Effect::Feedback(_) => {}
         }
     }
 

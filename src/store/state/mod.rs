@@ -287,7 +287,7 @@ fn raised_level(entry: &Entry) -> Option<u32> {
 /// Whether heartbeats should not wait for it.
 fn takes_long(entry: &Entry) -> bool {
     let Payload::Normal(proposal) = &entry.payload else { return false };
-    let forgets = |command: &Command| matches!(command, Command::Expire);
+    let forgets = |command: &Command| matches!(command, Command::Expire | Command::Forget(_));
     proposal.bytes().len() > LONG_BYTES || proposal.entry().commands.iter().any(forgets)
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Where a node group keeps as many as it may, one goes for each that starts: a thousand at a time, since everybody waits meanwhile,
 //! and since fewer lie side by side less often, which is what makes it cheap. All of it waits while a backlog is worked off.
+//!
+//! Old runs are [searched for](crate::machine::search) on another thread, one search at a time: the next one would find the same.
 
 use std::time::{Duration, Instant};
 
@@ -11,6 +13,8 @@ const EVERY: Duration = Duration::from_secs(10);
 const MORE_AFTER: Duration = Duration::from_millis(20);
 /// So many runs at a time, where one goes for each that starts.
 const RUNS: usize = 1_024;
+/// After a search that was of no use, there is none for so long.
+const SEARCH_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// More ready runs of a node group than this are a backlog.
 pub(super) const BACKLOG_RUNS: usize = 10_000;
 /// What each start from a backlog puts it off by, so that it waits where a thousand start in a second.
@@ -28,11 +32,30 @@ pub(super) struct Expiring {
     last: Instant,
     /// Runs that started since, for each of which another one is to go.
     outgrown: usize,
+    search: Search,
+    no_search_until: Instant,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Search {
+    None,
+    Wanted,
+    /// Until what it found is applied.
+    UnderWay,
 }
 
 impl Expiring {
     pub(super) fn new(now: Instant) -> Expiring {
-        Expiring { at: now + EVERY, pause: EVERY, has_more: false, last: now, outgrown: 0 }
+        let (search, no_search_until) = (Search::None, now);
+        Expiring {
+            at: now + EVERY,
+            pause: EVERY,
+            has_more: false,
+            last: now,
+            outgrown: 0,
+            search,
+            no_search_until,
+        }
     }
 
     pub(super) fn next(&self) -> Instant {
@@ -44,11 +67,40 @@ impl Expiring {
         if now < self.at {
             return false;
         }
+        if self.search != Search::None {
+            self.at = now + MORE_AFTER;
+            return false;
+        }
         // Until it is known what there is, there may be less than the last time.
         self.pause = (self.pause * 2).min(EVERY);
         self.at = now + self.pause;
         (self.has_more, self.last, self.outgrown) = (false, now, 0);
         true
+    }
+
+    /// It is time, and there are old runs. False if they go without a search.
+    pub(super) fn want_search(&mut self, now: Instant) -> bool {
+        if now >= self.no_search_until {
+            self.search = Search::Wanted;
+        }
+        self.search == Search::Wanted
+    }
+
+    /// Whether a search begins now.
+    pub(super) fn begin_search(&mut self) -> bool {
+        let begins = self.search == Search::Wanted;
+        if begins {
+            self.search = Search::UnderWay;
+        }
+        begins
+    }
+
+    pub(super) fn end_search(&mut self) {
+        self.search = Search::None;
+    }
+
+    pub(super) fn searched_in_vain(&mut self, now: Instant) {
+        self.no_search_until = now + SEARCH_AGAIN_AFTER;
     }
 
     /// The last time did not reach.

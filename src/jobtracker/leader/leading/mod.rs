@@ -28,7 +28,7 @@ use crate::jobtracker::session::{Refused, ToTracker};
 use crate::machine::command::{OfflineReason, Plan, Reclaim, ReclaimReason};
 use crate::machine::limits::PLAN_JOBS_MAX;
 use crate::machine::reply::Refusal;
-use crate::machine::{Applied, BaseError, Command, Effect, Machine, Reply};
+use crate::machine::{Applied, BaseError, Command, Effect, Machine, Reply, level};
 use crate::planted::{self, Bug};
 use expiring::Expiring;
 use feedback::Notifying;
@@ -139,6 +139,13 @@ impl Leading {
             ToLeader::Planned(jobs) => {
                 self.lanes.push(Lane::Drain, Command::Plan(Plan { jobs }), Origin::Plan)
             }
+            ToLeader::Found(Some(found)) => {
+                self.lanes.push(Lane::Drain, Command::Forget(found), Origin::Search)
+            }
+            ToLeader::Found(None) => {
+                self.expiring.searched_in_vain(now);
+                self.lanes.push(Lane::Drain, Command::Expire, Origin::Search);
+            }
         }
         Ok(())
     }
@@ -177,9 +184,19 @@ impl Leading {
             }
         }
         self.count_unanswered(now);
-        if self.expiring.is_due(now) {
+        if self.expiring.is_due(now) && !(self.can_search() && self.expiring.want_search(now)) {
             self.lanes.push(Lane::Drain, Command::Expire, Origin::Own);
         }
+    }
+
+    fn can_search(&self) -> bool {
+        let machine = self.machine.read();
+        machine.feature_level() >= level::FORGET && machine.tables().has_old_runs()
+    }
+
+    /// Whether old runs are to be searched for now; [`ToLeader::Found`] is the answer.
+    pub(super) fn begin_search(&mut self) -> bool {
+        self.expiring.begin_search()
     }
 
     /// When `tick` has something to do.
@@ -261,6 +278,9 @@ impl Leading {
         if let Origin::Feedback { group, runs, .. } = origin {
             self.notifying.concluded(group, runs);
         }
+        if let Origin::Search = origin {
+            self.expiring.end_search();
+        }
     }
 
     fn answer(&mut self, now: Instant, origin: Origin, index: u64, reply: Reply) -> Result<(), BaseError> {
@@ -312,7 +332,7 @@ impl Leading {
                 // Who went away wants no answer.
                 let _ = done.map(|done| done.send(()));
             }
-            (Origin::Completed { .. } | Origin::Own, _) => {}
+            (Origin::Completed { .. } | Origin::Search | Origin::Own, _) => {}
         }
         Ok(())
     }
@@ -332,6 +352,7 @@ impl Leading {
             Effect::Finished(RunId { .. }) => {}
             Effect::Feedback(group) => self.notifying.look_at(group),
             Effect::MoreToExpire => self.expiring.more(now),
+            Effect::NotAsFound => self.expiring.searched_in_vain(now),
         }
         Ok(())
     }
@@ -360,7 +381,7 @@ impl Leading {
                 Origin::Offline { session, .. } => {
                     self.ending.remove(&session);
                 }
-                Origin::Feedback { .. } | Origin::Own => {}
+                Origin::Feedback { .. } | Origin::Search | Origin::Own => {}
             }
         }
     }

@@ -7,7 +7,7 @@ use crate::dispatch::client_notifier::Listening;
 use crate::domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
 use crate::jobtracker::leader::door::{Lane, Pass};
 use crate::jobtracker::session::{ClientOutbox, FromClient, FromTracker, Hello, Outbox};
-use crate::machine::command::{JobPlan, OfflineReason};
+use crate::machine::command::{Forget, JobPlan, OfflineReason};
 use crate::machine::{Applied, Command, LogEntry, Reply};
 
 /// What became of a caller's command.
@@ -46,6 +46,8 @@ pub enum ToLeader {
         stream: u64,
     },
     Planned(Vec<JobPlan>),
+    /// What the search for old runs found.
+    Found(Option<Forget>),
     /// A JobClient listens.
     Listen {
         listening: Listening,
@@ -99,6 +101,7 @@ pub(super) enum Origin {
         reason: OfflineReason,
     },
     Plan,
+    Search,
     Tick,
     /// What JobClients answered, or did not.
     Feedback {
@@ -123,6 +126,7 @@ impl Origin {
             | Origin::Dispatch { .. }
             | Origin::Offline { .. }
             | Origin::Plan
+            | Origin::Search
             | Origin::Tick
             | Origin::Own => None,
         }
@@ -162,6 +166,7 @@ impl Proposed {
             | Origin::Dispatch { .. }
             | Origin::Offline { .. }
             | Origin::Plan
+            | Origin::Search
             | Origin::Tick
             | Origin::Feedback { .. }
             | Origin::Own => None,

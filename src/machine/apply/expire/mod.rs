@@ -3,6 +3,7 @@
 //! and by what they take, what is left of deleted jobs. A bounded number of rows a command, and an effect that says so when
 //! there is more.
 
+mod as_found;
 mod out_of_turn;
 mod together;
 
@@ -12,6 +13,7 @@ use crate::domain::{ClientId, JobId, Millis, NodeGroup, Position, RequestId, Run
 use crate::machine::audit;
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
+use crate::machine::command::Forget;
 use crate::machine::effect::Effect;
 use crate::machine::job_log;
 use crate::machine::key::Key;
@@ -25,11 +27,18 @@ use crate::machine::stats::minute_of;
 use crate::planted::{self, Bug};
 use out_of_turn::OutOfTurn;
 
-pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
+pub(super) fn apply(change: &mut Change<'_>, found: Option<&Forget>) -> Result<Reply, BaseError> {
     if planted::is(Bug::OldPushesAreUndone) {
         undo_old_pushes(change)?;
     }
-    finished_runs(change)?;
+    match found {
+        Some(found) if as_found::forget(change, found)? => {}
+        Some(_) => {
+            change.effect(Effect::NotAsFound);
+            finished_runs(change)?;
+        }
+        None => finished_runs(change)?,
+    }
     deleted_jobs(change)?;
     old_histories(change)?;
     request_ids(change)?;
@@ -100,14 +109,8 @@ fn finished_runs(change: &mut Change<'_>) -> Result<(), BaseError> {
     if forgetting.budget == 0 {
         change.effect(Effect::MoreToExpire);
     }
-    let Forgetting { mut jobs, have_lines, together, .. } = forgetting;
-    for run in together::forget_jobs(change, together.unwrap_or_default())? {
-        change.delete(Key::Ledger(run))?;
-        jobs.insert(run.job, run.number);
-    }
-    // Once a job, however many of its runs went.
-    read_jobs_ahead(change, &jobs)?;
-    jobs.into_iter().try_for_each(|(job, gone)| forget_job_if_bare(change, job, gone, have_lines))
+    let others = together::forget_jobs(change, forgetting.together.take().unwrap_or_default())?;
+    forgetting.one_by_one(change, others)
 }
 
 impl Forgetting {
@@ -176,6 +179,18 @@ impl Forgetting {
             change.count(group, |row| row.kept -= forgotten)?;
         }
         Ok(())
+    }
+
+    /// Forgets runs whose logs are gone, and all jobs of which nothing is left then.
+    fn one_by_one(self, change: &mut Change<'_>, runs: Vec<RunId>) -> Result<(), BaseError> {
+        let Forgetting { mut jobs, have_lines, .. } = self;
+        for run in runs {
+            change.delete(Key::Ledger(run))?;
+            jobs.insert(run.job, run.number);
+        }
+        // Once a job, however many of its runs went.
+        read_jobs_ahead(change, &jobs)?;
+        jobs.into_iter().try_for_each(|(job, gone)| forget_job_if_bare(change, job, gone, have_lines))
     }
 
     /// Forgets what is left of a job; false if there is more than may be removed now.

@@ -9,11 +9,10 @@ use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::key::Key;
+use crate::machine::limits::TOGETHER_MIN;
 use crate::machine::queue::alive;
 use crate::machine::row::JobHead;
 
-/// Fewer rows go one by one. Tests are to see ranges often.
-const TOGETHER_MIN: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 32 };
 /// Jobs with rows of another kind that are looked for, each by a look of its own.
 const OBSTACLES_MAX: usize = 64;
 
@@ -22,8 +21,8 @@ pub(super) fn forget_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Resu
     runs.sort_unstable();
     let (Some(first), Some(last)) = (runs.first(), runs.last()) else { return Ok(runs) };
     // Up to the next job that there is, so that the ranges of several commands become one.
-    let after = change.scan(&Key::Job(next(last.job)), &Key::Job(JobId(Position::MAX)), 1)?;
-    let end = if let Some((Key::Job(id), _)) = after.first() { *id } else { next(last.job) };
+    let after = change.scan(&Key::Job(last.job.next()), &Key::Job(JobId(Position::MAX)), 1)?;
+    let end = if let Some((Key::Job(id), _)) = after.first() { *id } else { last.job.next() };
     let (obstacles, end) = obstacles(change, first.job, end)?;
     let limit = 2 * runs.len();
     let jobs = change.job_heads(first.job, end, limit)?;
@@ -33,7 +32,7 @@ pub(super) fn forget_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Resu
         if let Some(obstacle) = obstacles.range(seen..=id).next() {
             neighbours.end_at(change, *obstacle);
         }
-        seen = next(id);
+        seen = id.next();
         // What is left of deleted jobs, which have no row.
         neighbours.others.extend(std::iter::from_fn(|| runs.next_if(|run| run.job < id)));
         let run = runs.next_if(|run| run.job == id);
@@ -74,12 +73,16 @@ impl Neighbours {
             self.others.extend(self.jobs.drain(..).map(|(run, _)| run));
             return;
         }
-        let first_run = |job| Key::Ledger(RunId { job, number: 0 });
-        let from = self.jobs[0].0.job;
-        change.clear(Key::Job(from), Key::Job(end));
-        change.clear(first_run(from), first_run(end));
+        clear_jobs(change, self.jobs[0].0.job, end);
         self.tasks.extend(self.jobs.drain(..).map(|(run, job)| (job.node_group, job.task_id, run.job)));
     }
+}
+
+/// Takes away jobs with their finished runs, from one up to but without another.
+pub(super) fn clear_jobs(change: &mut Change<'_>, from: JobId, to: JobId) {
+    let first_run = |job| Key::Ledger(RunId { job, number: 0 });
+    change.clear(Key::Job(from), Key::Job(to));
+    change.clear(first_run(from), first_run(to));
 }
 
 /// Jobs from `first` on that have more rows than others, and up to where all of them are known, at most `end`.
@@ -101,7 +104,7 @@ fn obstacles(
         let lines = change.scan(&first_line(from), &first_line(end), 1)?;
         let Some((Key::JobLog(about, _), _)) = lines.first() else { return Ok((found, end)) };
         found.insert(about.job);
-        from = next(about.job);
+        from = about.job.next();
     }
     Ok((found, from))
 }
@@ -166,8 +169,4 @@ pub(super) fn clear<T>(
         }
         _ => rows.iter().try_for_each(|row| change.delete(key(row))),
     }
-}
-
-fn next(job: JobId) -> JobId {
-    JobId::from_u64(job.as_u64().saturating_add(1))
 }
