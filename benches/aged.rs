@@ -2,8 +2,8 @@
 //!
 //! First the peak of five seconds while the cluster is new. Then a quarter more jobs pass than are kept (`--kept N`). Then come
 //! `--rounds N` of `--seconds N` each for every load of `--percent 100,50,70`, a part of that peak; 100 is as much as it takes. Each
-//! round tells what its jobs waited for, and whether the disk paused. A job that did not start exactly once is an error, and so is an
-//! election. It ends with one line of JSON, which has the mean rate and the worst round of each load.
+//! round tells what its jobs waited for, and whether the disk or the host paused. A job that did not start exactly once is an error, and
+//! so is an election. It ends with one line of JSON, which has the mean rate and the worst round of each load.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;
@@ -19,7 +19,7 @@ use stage::clock::monotonic_ns;
 use stage::figures::Times;
 use stage::load::{CALLERS, Load, Submitted};
 use stage::probe::{Pauses, Probe};
-use stage::usage::{cpu_us, disk_bytes};
+use stage::usage::{cpu_us, disk_bytes, machine_stolen_us};
 
 const GROUP: &str = "aged";
 const PEAK: Duration = Duration::from_secs(5);
@@ -76,6 +76,8 @@ struct Round {
     disk_mib: u64,
     kept: u64,
     pauses: Pauses,
+    /// Of one processor, which the host gave to others.
+    stolen_percent: f64,
     slowest: Option<pb::SlowEntry>,
 }
 
@@ -87,6 +89,7 @@ impl Round {
         stage::pause(300).await;
         let cpu = |stage: &Stage| stage.jobtrackers.iter().map(|node| cpu_us(node.process.pid())).sum();
         let cpu_before: anyhow::Result<u64> = cpu(stage);
+        let stolen_before = machine_stolen_us()?;
         let (written, probe, began) = (stage.writes().await?, Probe::start()?, monotonic_ns());
         let submitted = match rate {
             Some(rate) => load.flow(rate, tokio::time::sleep(time)).await,
@@ -95,6 +98,7 @@ impl Round {
         submitted.iter().try_for_each(|one| one.acked.clone().map(drop).map_err(anyhow::Error::msg))?;
         let took = Duration::from_nanos(tracker.drain(submitted.len() as u64)? - began);
         let (pauses, cpu_after): (_, anyhow::Result<u64>) = (probe.end()?, cpu(stage));
+        let stolen_percent = 100.0 * (machine_stolen_us()? - stolen_before) as f64 / took.as_micros() as f64;
         let a_job = |all: u64| all as f64 / submitted.len() as f64 / stage.jobtrackers.len() as f64;
         Ok(Round {
             jobs_per_s: submitted.len() as f64 / took.as_secs_f64(),
@@ -103,6 +107,7 @@ impl Round {
             disk_mib: disk_bytes(&stage.jobtrackers[0].place.dir) >> 20,
             kept: stage.client.count_jobs(GROUP).await?.total.context("there is a total")?.finished,
             pauses,
+            stolen_percent,
             slowest: slowest(stage, took).await?,
             start: until_started(&submitted, &tracker.end()?)?,
         })
@@ -115,7 +120,7 @@ impl Round {
         println!(
             "  a job takes each JobTracker {cpu_us_a_job:.1} us and writes {written_a_job:.0} bytes; {kept} runs are kept in {disk_mib} MiB"
         );
-        println!("  {pauses}");
+        println!("  {pauses}; the host took {:.1} % of a processor", self.stolen_percent);
         if let Some(entry) = &self.slowest {
             let took = entry.took.and_then(|took| Duration::try_from(took).ok()).unwrap_or_default();
             println!("  the slowest entry took {took:.0?}, most of it for: {}", entry.longest);

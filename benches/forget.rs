@@ -237,7 +237,7 @@ impl Replica {
         print!("{:8}", format!("{:?}", self.forgets));
         let (mut sum, mut search) = (0.0, 0.0);
         for (thread, us) in usage::cpu_us_by_thread()? {
-            let us = (us - before.get(&thread).copied().unwrap_or(0)) as f64 / TURN_JOBS as f64;
+            let us = us.saturating_sub(before.get(&thread).copied().unwrap_or(0)) as f64 / TURN_JOBS as f64;
             *(if thread == SEARCH { &mut search } else { &mut sum }) += us;
             if us > 0.0 {
                 print!("  {thread} {us:5.2}");

@@ -114,13 +114,13 @@ impl Load {
                 let load = self.clone();
                 tasks.spawn(async move { load.submit().await });
             }
-            // A task that has ended keeps its kilobytes until it is joined, and fresh memory is slow.
-            done.extend(
-                std::iter::from_fn(|| tasks.try_join_next()).map(|one| one.expect("a submit does not panic")),
-            );
+            // A task that has ended keeps its kilobytes until it is joined, and fresh memory is slow. One list of them all would hold up
+            // the submits whenever it is moved.
+            let ended = std::iter::from_fn(|| tasks.try_join_next());
+            done.push(ended.map(|one| one.expect("a submit does not panic")).collect());
         }
-        done.extend(tasks.join_all().await);
-        done
+        done.push(tasks.join_all().await);
+        done.into_iter().flatten().collect()
     }
 }
 

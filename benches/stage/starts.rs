@@ -1,5 +1,6 @@
 //! What the TaskTracker writes down: which job started when, under which fence.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
 use std::path::Path;
@@ -28,8 +29,8 @@ pub(crate) struct Starts {
 #[derive(Debug)]
 struct Seen {
     all: BufWriter<File>,
-    /// By job number.
-    started: Vec<bool>,
+    /// A bit for each job number, in words of 64. A table of all numbers would hold up the starts while it grows.
+    started: BTreeMap<u64, u64>,
     distinct: u64,
     until: Option<u64>,
 }
@@ -45,7 +46,7 @@ impl Starts {
     pub(crate) fn into_file(file: &Path) -> std::io::Result<Starts> {
         file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
         let all = BufWriter::new(File::create(file)?);
-        let seen = Seen { all, started: Vec::new(), distinct: 0, until: None };
+        let seen = Seen { all, started: BTreeMap::new(), distinct: 0, until: None };
         Ok(Starts { seen: Mutex::new(seen), moved: Notify::new() })
     }
 
@@ -53,11 +54,8 @@ impl Starts {
         let mut seen = self.seen.lock();
         let record = [start.job, start.fence, start.at_ns].map(u64::to_le_bytes);
         seen.all.write_all(record.as_flattened()).expect("the disk takes what a benchmark notes");
-        let job = usize::try_from(start.job).expect("job numbers are small");
-        if seen.started.len() <= job {
-            seen.started.resize((job + 1).next_power_of_two(), false);
-        }
-        if !std::mem::replace(&mut seen.started[job], true) {
+        let (word, bit) = (seen.started.entry(start.job / 64).or_default(), 1 << (start.job % 64));
+        if std::mem::replace(word, *word | bit) & bit == 0 {
             seen.distinct += 1;
         }
         if seen.is_enough() {

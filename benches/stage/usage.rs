@@ -14,13 +14,15 @@ pub(crate) fn cpu_us(pid: u32) -> anyhow::Result<u64> {
     Ok(name_and_cpu_us(Path::new(&format!("/proc/{pid}/stat")))?.1)
 }
 
-/// The same of this process, by the names of its threads that live.
+/// The same of this process, by the names of its threads; those that have ended are one.
 pub(crate) fn cpu_us_by_thread() -> anyhow::Result<BTreeMap<String, u64>> {
     let mut by_name = BTreeMap::new();
     for thread in std::fs::read_dir("/proc/self/task")? {
         let (name, us) = name_and_cpu_us(&thread?.path().join("stat"))?;
         *by_name.entry(name).or_default() += us;
     }
+    let ended = cpu_us(std::process::id())?.saturating_sub(by_name.values().sum());
+    by_name.insert("ended".to_owned(), ended);
     Ok(by_name)
 }
 
@@ -35,12 +37,21 @@ fn name_and_cpu_us(stat: &Path) -> anyhow::Result<(String, u64)> {
 
 /// Time that all processors were busy, in microseconds.
 pub(crate) fn machine_busy_us() -> anyhow::Result<u64> {
+    let [user, nice, system, _idle, _disk, interrupts, soft_interrupts, stolen] = machine_ticks()?;
+    Ok((user + nice + system + interrupts + soft_interrupts + stolen) * TICK_US)
+}
+
+/// Time that the host of a virtual machine gave its processors to others, in microseconds.
+pub(crate) fn machine_stolen_us() -> anyhow::Result<u64> {
+    let [.., stolen] = machine_ticks()?;
+    Ok(stolen * TICK_US)
+}
+
+fn machine_ticks() -> anyhow::Result<[u64; 8]> {
     let stat = std::fs::read_to_string("/proc/stat")?;
     let first = stat.lines().next().context("it has a line for all processors")?;
     let ticks: Vec<u64> = first.split_whitespace().skip(1).map(str::parse).collect::<Result<_, _>>()?;
-    // user nice system idle iowait irq softirq steal
-    let busy = |(at, _): &(usize, &u64)| matches!(at, 0..=2 | 5..=7);
-    Ok(ticks.iter().enumerate().filter(busy).map(|(_, ticks)| ticks).sum::<u64>() * TICK_US)
+    ticks.first_chunk().copied().context("it has eight kinds of time")
 }
 
 /// Resident memory of a process, in bytes.
