@@ -90,7 +90,8 @@ const ONE_TABLE_A_FILE: &str = "sst_partitioner_factory={id=SstPartitionerFixedP
 ///
 /// Judge a change here by the rows that are merged, which `ldb manifest_dump` tells, and not by bytes: a task key takes eight bytes
 /// there, a deletion three. Fewer or larger levels merge more rows, since task keys in random order stay where every deletion meets them.
-/// Threads of a lower priority, a limit in bytes a second, and compactions that begin later change nothing that can be measured.
+/// A limit in bytes a second, and compactions that begin later, change nothing that can be measured. Threads of a lower priority fall
+/// behind under full load: then they merge three times as much, and layers wait for them for a second.
 ///
 /// Tests have a hundredth of the rows, and are to see deletions reach the lowest level.
 const UPPER_LEVEL_BYTES: u64 = if cfg!(test) { 32 << 10 } else { 4 << 20 };

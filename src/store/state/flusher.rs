@@ -16,10 +16,12 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex, RwLock};
 use tokio::sync::{Notify, oneshot};
 
+use super::super::blocking::{give_way, unhurried};
 use super::super::engine::{StateEngine, Waiting};
 use super::super::fatal::OnFatal;
 use super::super::log::FlushedIndex;
 use super::durable::DurableIndex;
+use super::haste::{Haste, Hurry};
 use crate::failpoint::failpoint;
 use crate::machine::{BaseError, Layer, Machine};
 
@@ -45,6 +47,12 @@ pub struct FlushPolicy {
 impl Default for FlushPolicy {
     fn default() -> FlushPolicy {
         FlushPolicy { seal_bytes: 16 << 20, seal_age: Duration::from_secs(2), flush_bytes: 64 << 20 }
+    }
+}
+
+impl FlushPolicy {
+    fn is_large(&self, layer: &Layer) -> bool {
+        layer.bytes() >= self.seal_bytes / LARGE_PART
     }
 }
 
@@ -168,6 +176,13 @@ impl Shared {
         }
     }
 
+    /// Whether a layer that was sealed for its size waits to be written.
+    fn is_behind(&self) -> bool {
+        let is_full =
+            |job: &Job| matches!(job, Job::Write { layer, .. } if layer.bytes() >= self.policy.seal_bytes);
+        self.queue.lock().jobs.iter().any(is_full)
+    }
+
     fn wake(&self) {
         self.wake.notify_one();
         self.bell.notify_one();
@@ -264,7 +279,7 @@ impl Target {
         failpoint!("state::before_layer_write");
         // Only a durable layer lets the files go that it has emptied. Right after a flush there is little to make durable with it.
         let frees_files = self.was_flushed && layer.cleared().next().is_some();
-        let is_durable = frees_files || layer.bytes() >= policy.seal_bytes / LARGE_PART;
+        let is_durable = frees_files || policy.is_large(layer);
         if is_durable {
             self.base.write_durably(layer)?;
         } else {
@@ -359,21 +374,17 @@ enum Next {
     Closed,
 }
 
-/// Above 0: whoever answers a client goes first on a processor that both want. What waits is bounded, and then everybody
-/// waits for this thread.
-const NICE: i32 = 5;
-
 impl Worker {
     fn run(&self) {
-        // Of this thread only, as Linux takes it.
-        if let Err(error) = rustix::process::setpriority_process(None, NICE) {
-            tracing::debug!(%error, "the flush thread keeps its priority");
-        }
+        // What waits is bounded, and then everybody waits for this thread.
+        give_way();
+        let mut hurry = Hurry::default();
         loop {
             match self.next() {
                 Next::Job(Job::Write { layer, generation }) => {
                     if self.wait_for_log(layer.last_index(), generation) {
-                        self.write(&layer, generation);
+                        self.write(&layer, generation, hurry.next(self.shared.policy.is_large(&layer)));
+                        hurry.written(self.shared.is_behind());
                     }
                 }
                 Next::Job(Job::Flush(done)) => self.flush(done),
@@ -392,7 +403,7 @@ impl Worker {
                         tokio::time::sleep(PATIENCE / 10).await;
                     }
                     if self.shared.log.covers(layer.last_index()) {
-                        self.write(&layer, generation);
+                        self.write(&layer, generation, Haste::AtOnce);
                     }
                 }
                 Next::Job(Job::Flush(done)) => self.flush(done),
@@ -436,15 +447,22 @@ impl Worker {
         }
     }
 
-    fn write(&self, layer: &Arc<Layer>, generation: u64) {
+    fn write(&self, layer: &Arc<Layer>, generation: u64, haste: Haste) {
         let mut target = self.shared.target.lock();
         if target.generation != generation || target.failed.is_some() {
             return;
         }
-        let written = target.write(layer, &self.shared.policy, &self.shared.durable);
-        // Before the tables let go of the layer, and without holding them up.
         let catalogue = Arc::clone(self.shared.machine.read().tables().catalogue());
-        let written = written.and_then(|()| catalogue.take_in(layer, &*target.base));
+        let (into, shared) = (&mut *target, &self.shared);
+        let mut write = || {
+            into.write(layer, &shared.policy, &shared.durable)?;
+            // Before the tables let go of the layer, and without holding them up.
+            catalogue.take_in(layer, &*into.base)
+        };
+        let written = match haste {
+            Haste::AtOnce => write(),
+            Haste::Unhurried => unhurried("state-layer", write),
+        };
         let is_written = written.is_ok();
         self.shared.check(&mut target, written);
         if is_written {

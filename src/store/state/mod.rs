@@ -19,6 +19,7 @@ mod copying;
 mod durable;
 mod feed;
 mod flusher;
+mod haste;
 pub(super) mod marks;
 mod openraft_port;
 mod pace;
