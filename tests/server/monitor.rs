@@ -131,13 +131,11 @@ async fn the_leader_knows_what_was_slowest_and_what_it_waited_for() {
         let all: Duration = parts.into_iter().map(|part| part.expect("a span")).sum();
         assert!(!all.is_zero() && Ok(all) == span(entry.took), "{entry:?}");
     }
-    // Who is left alone does not say that nothing was slow.
-    let alone = (leader + 2) % 3;
-    cluster.nodes[(leader + 1) % 3].shutdown().await;
-    cluster.nodes[leader].shutdown().await;
-    let asked = monitor(&cluster, alone).await.list_slow_entries(pb::ListSlowEntriesRequest::default()).await;
+    // Who is alone does not say that nothing was slow. It starts anew, since the last one that stays may be handed the lead.
+    let alone = Cluster::on(cluster.leave().await.remove(0), "n1").await;
+    let asked = monitor(&alone, 0).await.list_slow_entries(pb::ListSlowEntriesRequest::default()).await;
     assert_eq!(asked.expect_err("nobody leads").code(), tonic::Code::Unavailable);
-    cluster.stop().await;
+    alone.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
