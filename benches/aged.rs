@@ -1,9 +1,10 @@
 //! A cluster as people have it for years: its node group keeps as many finished runs as it may, and forgets one for each that ends.
 //!
 //! First the peak of five seconds while the cluster is new. Then a quarter more jobs pass than are kept (`--kept N`). Then come
-//! `--rounds N` of `--seconds N` each for every load of `--percent 100,50,70`, a part of that peak; 100 is as much as it takes. Each
-//! round tells what its jobs waited for, and whether the disk or the host paused. A job that did not start exactly once is an error, and
-//! so is an election. It ends with one line of JSON, which has the mean rate and the worst round of each load.
+//! `--rounds N` of `--seconds N` each for every load of `--percent 100,50,70`, a part of that peak; 100 is as much as it takes, and
+//! more is a client that does not wait. Each round tells what its jobs waited for, and whether the disk or the host paused. A job that did
+//! not start exactly once is an error, and so is an election. It ends with one line of JSON, which has the mean rate and the worst round of
+//! each load.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;
@@ -49,7 +50,7 @@ async fn bench() -> anyhow::Result<()> {
     stage.pass(&load, GROUP, kept * 5 / 4).await?;
     let mut json = vec![stage::title("aged"), format!("\"jobs_per_second\":{:.0}", new.jobs_per_s)];
     for percent in percents {
-        let rate = (percent < 100).then(|| peak * f64::from(percent) / 100.0);
+        let rate = (percent != 100).then(|| peak * f64::from(percent) / 100.0);
         let (mut jobs_per_s, mut p50, mut p99) = (0.0, 0.0_f64, 0.0_f64);
         for _ in 0..rounds {
             let round = Round::of(&mut stage, &load, rate, time).await?;

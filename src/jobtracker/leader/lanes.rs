@@ -1,12 +1,14 @@
 //! Commands wait in lanes until an entry has room, the urgent ones first: completions and time come before dispatches, those
-//! before submits, those before logs, so that a full system drains. What clients ask for waits in [`Turns`]. Not here: how much may
-//! wait, which is the [door](super::door)'s.
+//! before submits, those before logs, so that a full system drains. What clients ask for waits in [`Turns`], and for its
+//! [`Intake`]. Not here: how much may wait, which is the [door](super::door)'s.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use super::door::Lane;
+use super::intake::Intake;
 use super::turns::Turns;
-use crate::domain::NodeGroup;
+use crate::domain::{JobSpec, NodeGroup};
 use crate::jobtracker::session::{ExecutionResult, FromTracker};
 use crate::machine::Command;
 
@@ -110,12 +112,14 @@ pub fn weight(command: &Command) -> usize {
 pub(super) struct Lanes<O> {
     drain: VecDeque<(Command, O)>,
     requests: Turns<(Command, O)>,
+    intake: Intake,
     log: VecDeque<(Command, O)>,
 }
 
 impl<O> Lanes<O> {
     pub(super) fn new() -> Lanes<O> {
-        Lanes { drain: VecDeque::new(), requests: Turns::default(), log: VecDeque::new() }
+        let (requests, intake) = (Turns::default(), Intake::default());
+        Lanes { drain: VecDeque::new(), requests, intake, log: VecDeque::new() }
     }
 
     pub(super) fn push(&mut self, lane: Lane, command: Command, origin: O) {
@@ -138,27 +142,37 @@ impl<O> Lanes<O> {
     }
 
     /// As many waiting commands as fit into one entry, the urgent lanes first.
-    pub(super) fn take_entry(&mut self) -> Vec<(Command, O)> {
+    pub(super) fn take_entry(&mut self, has_backlog: impl Fn(&NodeGroup) -> bool) -> Vec<(Command, O)> {
         let mut entry = Room { taken: Vec::new(), bytes: 0 };
-        while let Some((command, _)) = self.drain.front() {
-            if !entry.has(weight(command)) {
-                return entry.taken;
-            }
-            entry.taken.extend(self.drain.pop_front());
+        if entry.take_all(&mut self.drain) && self.take_requests(&mut entry, has_backlog) {
+            entry.take_all(&mut self.log);
         }
-        while let Some(weight) = self.requests.next_weight() {
-            if !entry.has(weight) {
-                return entry.taken;
-            }
-            entry.taken.extend(self.requests.pop());
-        }
-        while let Some((command, _)) = self.log.front() {
-            if !entry.has(weight(command)) {
-                return entry.taken;
-            }
-            entry.taken.extend(self.log.pop_front());
+        self.requests.call_back();
+        if !entry.taken.is_empty() {
+            self.intake.next_entry();
         }
         entry.taken
+    }
+
+    /// False if the entry is full.
+    fn take_requests(&mut self, entry: &mut Room<O>, has_backlog: impl Fn(&NodeGroup) -> bool) -> bool {
+        while let Some(weight) = self.requests.next_weight() {
+            let has_had =
+                self.requests.next_group().is_some_and(|group| self.intake.has_had_its_share(group));
+            if has_had && !entry.taken.is_empty() {
+                self.requests.set_aside();
+                continue;
+            }
+            if !entry.has(weight) {
+                return false;
+            }
+            let Some((command, origin)) = self.requests.pop() else { break };
+            if let Some(group) = group_of(&command).filter(|group| has_backlog(group)) {
+                self.intake.count(group, jobs_of(&command).len());
+            }
+            entry.taken.push((command, origin));
+        }
+        true
     }
 
     pub(super) fn drain(&mut self) -> impl Iterator<Item = (Command, O)> {
@@ -181,21 +195,34 @@ impl<O> Room<O> {
         self.bytes += if fits { weight } else { 0 };
         fits
     }
+
+    /// False if some of the lane did not go in.
+    fn take_all(&mut self, lane: &mut VecDeque<(Command, O)>) -> bool {
+        while lane.front().is_some_and(|(command, _)| self.has(weight(command))) {
+            self.taken.extend(lane.pop_front());
+        }
+        lane.is_empty()
+    }
 }
 
 /// Whose turn a request takes: of submits in bulk that of the first job. Acts on what is there take turns of their own.
 pub fn group_of(command: &Command) -> Option<&NodeGroup> {
+    jobs_of(command).first().map(|job| &job.node_group)
+}
+
+fn jobs_of(command: &Command) -> &[Arc<JobSpec>] {
     match command {
-        Command::Submit(submit) => submit.jobs.first().map(|job| &job.node_group),
-        Command::Once(once) => group_of(&once.act),
-        _ => None,
+        Command::Submit(submit) => &submit.jobs,
+        Command::Once(once) => jobs_of(&once.act),
+        _ => &[],
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::command::{BizLog, Return};
+    use crate::domain::{Kind, TaskId};
+    use crate::machine::command::{BizLog, RequestKey, Return, Submit};
 
     fn command(n: usize) -> Command {
         match n % 2 {
@@ -210,7 +237,7 @@ mod tests {
         for n in 0..6 {
             lanes.push(if n % 2 == 0 { Lane::Drain } else { Lane::Log }, command(n), n);
         }
-        let order: Vec<_> = lanes.take_entry().into_iter().map(|(_, n)| n).collect();
+        let order: Vec<_> = lanes.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
         assert_eq!(order, [0, 2, 4, 1, 3, 5]);
     }
 
@@ -221,7 +248,7 @@ mod tests {
         lanes.push(Lane::Drain, command(0), 10);
         lanes.promote_logs(|n| n % 2 == 1);
         lanes.push(Lane::Drain, command(0), 11);
-        let order: Vec<_> = lanes.take_entry().into_iter().map(|(_, n)| n).collect();
+        let order: Vec<_> = lanes.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
         assert_eq!(order, [10, 1, 3, 11, 0, 2]);
     }
 
@@ -230,7 +257,47 @@ mod tests {
         let mut lanes = Lanes::new();
         (0..10_000).for_each(|n| lanes.push(Lane::Drain, Command::Tick, n));
         let sizes: Vec<_> =
-            std::iter::from_fn(|| Some(lanes.take_entry().len()).filter(|len| *len > 0)).collect();
+            std::iter::from_fn(|| Some(lanes.take_entry(|_| false).len()).filter(|len| *len > 0)).collect();
         assert_eq!(sizes, [4096, 4096, 1808]);
+    }
+
+    fn submit(group: &str, jobs: usize) -> Command {
+        let (task, kind) = (TaskId::new("t").unwrap(), Kind::new("k").unwrap());
+        let job = Arc::new(JobSpec::new(NodeGroup::new(group).unwrap(), task, kind));
+        Command::Submit(Submit { request: RequestKey::None, jobs: vec![job; jobs], refused: Vec::new() })
+    }
+
+    /// Who is in the next entry, where `flood` has a backlog.
+    fn next(lanes: &mut Lanes<&'static str>) -> Vec<&'static str> {
+        lanes.take_entry(|group| group.as_str() == "flood").into_iter().map(|(_, who)| who).collect()
+    }
+
+    #[test]
+    fn submits_into_a_backlog_get_a_share_of_each_entry_and_hold_up_nobody_else() {
+        let mut lanes = Lanes::new();
+        (0..3).for_each(|_| lanes.push(Lane::Request, submit("flood", 1024), "flood"));
+        for entry in 0..12 {
+            lanes.push(Lane::Drain, command(0), "result");
+            lanes.push(Lane::Request, submit("shop", 1024), "shop");
+            lanes.push(Lane::Request, Command::Tick, "act");
+            lanes.push(Lane::Log, command(1), "log");
+            let mut taken = next(&mut lanes);
+            taken.sort_unstable();
+            let flood = (entry % 4 == 0).then_some("flood");
+            let all: Vec<_> = ["act"].into_iter().chain(flood).chain(["log", "result", "shop"]).collect();
+            assert_eq!(taken, all, "entry {entry}");
+        }
+    }
+
+    #[test]
+    fn an_entry_that_would_be_empty_takes_a_submit_and_that_is_not_held_against_it_for_long() {
+        let mut lanes = Lanes::new();
+        (0..101).for_each(|_| lanes.push(Lane::Request, submit("flood", 1024), "flood"));
+        (0..100).for_each(|_| assert_eq!(next(&mut lanes), ["flood"]));
+        let beside_a_result = |_: &usize| {
+            lanes.push(Lane::Drain, command(0), "result");
+            next(&mut lanes).contains(&"flood")
+        };
+        assert_eq!((1..100).find(beside_a_result), Some(8));
     }
 }

@@ -4,6 +4,7 @@
 //! out only after it was committed and applied.
 
 mod door;
+mod intake;
 pub mod lanes;
 mod leading;
 mod slow;

@@ -317,6 +317,27 @@ fn forgetting_waits_while_a_backlog_is_worked_off_unless_the_disk_is_nearly_full
 }
 
 #[test]
+fn submits_wait_for_their_share_only_where_a_backlog_is_worked_off() {
+    let mut term = Term::begin();
+    let mut batches = 0..;
+    let mut submits_in_an_entry = |term: &mut Term| {
+        for batch in batches.by_ref().take(3) {
+            let jobs = (0..256).map(|n| Arc::new(job(&format!("{batch}-{n}")))).collect();
+            let command = Command::Submit(Submit { request: RequestKey::None, jobs, refused: Vec::new() });
+            let (pass, (reply, _)) = (term.door.enter(Lane::Request, 1).unwrap(), oneshot::channel());
+            term.say(ToLeader::Propose { lane: Lane::Request, command, pass, reply });
+        }
+        let submits = |all: Vec<Command>| all.iter().filter(|one| matches!(one, Command::Submit(_))).count();
+        (submits(term.commit_entry().unwrap()), submits(term.commit()))
+    };
+    assert_eq!(submits_in_an_entry(&mut term), (3, 0), "nothing is ready");
+    assert_eq!(submits_in_an_entry(&mut term), (3, 0), "there is no TaskTracker");
+    let _tracker = term.hello(&[]);
+    term.commit();
+    assert_eq!(submits_in_an_entry(&mut term), (1, 2));
+}
+
+#[test]
 fn old_runs_are_searched_for_one_search_at_a_time_where_all_nodes_know_forget() {
     let mut term = Term::begin();
     let limits = Limits { finished_runs_max: 1, ..Limits::default() };

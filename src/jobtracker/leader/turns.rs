@@ -12,6 +12,8 @@ const TURN_BYTES: usize = 16 << 10;
 pub(super) struct Turns<T> {
     /// Whose turn comes when; just those of whom something waits.
     order: VecDeque<Option<NodeGroup>>,
+    /// Who is out of that order for a moment.
+    aside: Vec<Option<NodeGroup>>,
     lines: BTreeMap<Option<NodeGroup>, Line<T>>,
 }
 
@@ -24,7 +26,7 @@ struct Line<T> {
 
 impl<T> Default for Turns<T> {
     fn default() -> Turns<T> {
-        Turns { order: VecDeque::new(), lines: BTreeMap::new() }
+        Turns { order: VecDeque::new(), aside: Vec::new(), lines: BTreeMap::new() }
     }
 }
 
@@ -49,6 +51,20 @@ impl<T> Turns<T> {
             line.bytes += TURN_BYTES;
             self.order.rotate_left(1);
         }
+    }
+
+    /// Whose turn it is after [`Turns::next_weight`].
+    pub(super) fn next_group(&self) -> Option<&NodeGroup> {
+        self.order.front()?.as_ref()
+    }
+
+    /// That group has no turn until [`Turns::call_back`].
+    pub(super) fn set_aside(&mut self) {
+        self.aside.extend(self.order.pop_front());
+    }
+
+    pub(super) fn call_back(&mut self) {
+        self.order.extend(self.aside.drain(..));
     }
 
     pub(super) fn pop(&mut self) -> Option<T> {

@@ -28,7 +28,15 @@ impl Leading {
             return None;
         }
         self.tell_of_groups(at);
-        let mut taken = self.lanes.take_entry();
+        let (roster, machine) = (self.dispatcher.roster(), &self.machine);
+        let mut taken = self.lanes.take_entry(|group| {
+            // Where nothing can start, nothing is gained if submits wait.
+            roster.sessions(group).next().is_some() && {
+                let machine = machine.read();
+                let indexes = machine.tables().indexes();
+                indexes.ready(group).is_some() && !indexes.is_paused(group)
+            }
+        });
         if !self.ticking && self.next_due.is_some_and(|due| due <= at) {
             self.ticking = true;
             taken.push((Command::Tick, Origin::Tick));
