@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raftsman::JobClient;
+use raftsman::domain::{JobId, NodeGroup, Position, TaskId};
+use raftsman::jobtracker::leader::Lane;
 use raftsman::jobtracker::{JobTracker, NodeOptions};
-use raftsman::machine::Command;
+use raftsman::machine::command::{Forget, FreeTasks, Stretch};
+use raftsman::machine::{Command, Machine};
 use raftsman::wire::pb;
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 
@@ -77,16 +80,28 @@ fn digests_after_forgetting(node: &JobTracker, entries: usize) -> impl Future<Ou
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replicas_forget_the_same_while_jobs_run_whatever_each_has_in_memory() {
-    // The first one has next to nothing in memory that could show what was written since the search.
-    const LAYER_BYTES: [usize; 3] = [1, 32 << 10, 256 << 10];
+/// The first one has next to nothing in memory that could show what was written since a search, and the last one has seconds of it.
+async fn replicas_with_other_layers() -> Cluster {
+    const LAYER_BYTES: [usize; 3] = [1, 32 << 10, 16 << 20];
     let tune = |node: usize, mut options: NodeOptions| {
         options.flush.seal_bytes = LAYER_BYTES[node];
         options
     };
     let cluster = Cluster::unmade_with(LAYER_BYTES.len(), tune).await;
     cluster.init().await;
+    cluster
+}
+
+fn assert_all_the_same(cluster: &Cluster, digests: &[Vec<(u64, u64)>]) {
+    for (node, of_node) in cluster.nodes.iter().zip(digests) {
+        assert_eq!(*of_node, digests[0]);
+        assert_eq!(node.read(Machine::check).expect("the disk works"), []);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_forget_the_same_while_jobs_run() {
+    let cluster = replicas_with_other_layers().await;
     keep(&cluster, KEPT).await;
     let digests = join_all(cluster.nodes.iter().map(|node| digests_after_forgetting(node, 3)));
 
@@ -101,9 +116,42 @@ async fn replicas_forget_the_same_while_jobs_run_whatever_each_has_in_memory() {
         () = load => unreachable!("it has no end"),
     };
     agent.stop().await;
-    for (node, of_node) in cluster.nodes.iter().zip(&digests) {
-        assert_eq!(*of_node, digests[0]);
-        assert_eq!(node.read(|machine| machine.check()).expect("the disk works"), []);
+    assert_all_the_same(&cluster, &digests);
+    cluster.stop().await;
+}
+
+/// A leader's own search is too quick for that, so the test is the one who searches.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_was_found_some_entries_ago_ends_the_same_whether_it_is_believed_or_read() {
+    const OLD: u32 = 600;
+    const NEW: u64 = 8;
+    let cluster = replicas_with_other_layers().await;
+    let (agent, jobs) = (Agent::of(&cluster), client(&cluster).await);
+    let old = async |number: u32| {
+        let job = jobs.submit(Double { number: 1 }).task_id(format!("old-{number}")).await;
+        job.expect("it is accepted").result::<u64>().await.expect("it succeeds")
+    };
+    join_all((0..OLD).map(old)).await;
+    let seen =
+        cluster.nodes.iter().map(|node| node.look(Machine::applied_index)).max().expect("there are three");
+    let group = NodeGroup::new("trade").expect("a name");
+    let [from, to] = ["old-", "old."].map(|task| TaskId::new(task).expect("a name"));
+    let found = Forget {
+        seen,
+        runs: vec![(group.clone(), OLD)],
+        jobs: vec![Stretch { from: JobId(Position::MIN), to: JobId(Position::new(seen + 1, 0)), jobs: OLD }],
+        tasks: vec![FreeTasks { node_group: group, ranges: vec![(from, to)], alone: Vec::new() }],
+    };
+    for _ in 0..NEW {
+        run(&jobs, 1).await;
     }
+    agent.stop().await;
+
+    let digests = join_all(cluster.nodes.iter().map(|node| digests_after_forgetting(node, 1)));
+    keep(&cluster, NEW).await;
+    cluster.nodes[0].command(Lane::Drain, Command::Forget(found), PATIENCE).await.expect("it is applied");
+    assert_all_the_same(&cluster, &tokio::time::timeout(PATIENCE, digests).await.expect("all apply it"));
+    let counts = jobs.count_jobs("trade").await.expect("they are counted");
+    assert_eq!(counts.total.expect("there is a total").finished, NEW);
     cluster.stop().await;
 }
