@@ -53,13 +53,16 @@ class Function:
         self._type = Any if annotation is inspect.Parameter.empty else annotation
 
     def _read(self, job: JobContext) -> Any:
-        if self._payload is not None and not job.payload and self._payload.default is not inspect.Parameter.empty:
-            return self._payload.default
+        default = self._payload.default if self._payload and not job.payload else inspect.Parameter.empty
+        if default is not inspect.Parameter.empty and _values.is_absent(job.payload, job.content_type):
+            return default
         if self._type is None:
             self.resolve()
         try:
             return _values.read(job.payload, self._type, job.content_type)
         except UnreadableValue as error:
+            if default is not inspect.Parameter.empty:
+                return default
             raise Failed(f"the payload cannot be read: {error}") from None
 
 
@@ -75,7 +78,15 @@ def succeeded(value: Any, bytes_max: int) -> dict[str, Any]:
 
 
 def failed(error: BaseException, bytes_max: int) -> dict[str, Any]:
-    """What is told of a function that raised."""
+    """The result of a function that raised. This never raises, because an attempt without a result would hang."""
+    try:
+        return _describe(error, bytes_max)
+    except Exception as problem:
+        text = f"the job raised an invalid {type(error).__name__}: {traceback.format_exception_only(type(problem), problem)[-1]}"
+        return _ended("EXECUTE_EXCEPTION", excerpt(text.strip(), bytes_max))
+
+
+def _describe(error: BaseException, bytes_max: int) -> dict[str, Any]:
     if isinstance(error, Failed):
         return _ended("EXECUTE_FAILED", excerpt(str(error), bytes_max))
     if isinstance(error, Later):

@@ -18,7 +18,10 @@ def span(given: Span) -> str:
     if isinstance(given, str):
         return given
     seconds = given.total_seconds() if isinstance(given, timedelta) else given
-    return f"{round(seconds * 1000)}ms"
+    try:
+        return f"{round(seconds * 1000)}ms"
+    except (TypeError, ValueError, OverflowError) as error:
+        raise type(error)(f'{given!r} is not a duration; use seconds, a timedelta or a string such as "5 min"') from None
 
 
 def seconds(told: str | None, default: float = 0.0) -> float:

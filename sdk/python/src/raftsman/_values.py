@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import collections.abc
+import contextlib
 import dataclasses
 import datetime
 import decimal
@@ -15,17 +16,18 @@ import enum
 import functools
 import json
 import re
-import types
 import typing
 import uuid
 from typing import Any, Callable
 
+from . import _models
 from .errors import UnreadableValue
 
 JSON, TEXT, BYTES = "application/json", "text/plain", "application/octet-stream"
+#: Distinguishes `b""` from `None`, which is also sent as no bytes.
+_EMPTY_BYTES = f"{BYTES}; length=0"
 
-_MISSING = object()
-_UNIONS = (typing.Union, getattr(types, "UnionType", typing.Union))
+_NONE = type(None)
 _LISTS = {
     list: list,
     tuple: tuple,
@@ -44,7 +46,7 @@ def write_payload(value: Any) -> tuple[bytes, str]:
     if isinstance(value, str):
         return _utf8(value), TEXT
     if isinstance(value, (bytes, bytearray, memoryview)):
-        return bytes(value), BYTES
+        return bytes(value), BYTES if value else _EMPTY_BYTES
     return write_json(value), JSON
 
 
@@ -65,17 +67,19 @@ def write_json(value: Any) -> bytes:
 
 def read(data: bytes, wanted: Any = Any, media_type: str = "") -> Any:
     """A value of the `wanted` type. `Any` gives what JSON has, else the text, else the bytes."""
-    if wanted is bytes:
-        return data
+    wanted = _unwrapped(wanted)
+    if wanted is bytes or wanted is bytearray:
+        return wanted(data)
     if wanted is Any or wanted is object:
         return _as_it_is(data, media_type)
     if wanted is None or wanted is type(None):
         return None
-    model = getattr(wanted, "model_validate_json", None) or getattr(wanted, "parse_raw", None)
     try:
-        if model:  # pydantic, 2 or 1: it reads JSON better than anybody else.
-            return model(data)
-        value = _as_it_is(data, media_type) if data else None
+        if _models.is_model(wanted):
+            return _models.read(data, wanted)
+        if typing.get_origin(wanted) in _models.UNIONS:
+            return _read_union(data, [_unwrapped(kind) for kind in typing.get_args(wanted)], media_type)
+        value = _as_it_is(data, media_type)
         if wanted is str and not isinstance(value, str):
             return data.decode()
         return convert(value, wanted, "")
@@ -83,14 +87,47 @@ def read(data: bytes, wanted: Any = Any, media_type: str = "") -> Any:
         raise UnreadableValue(f"it is no {_name(wanted)}: {error}") from None
 
 
+def is_absent(data: bytes, media_type: str) -> bool:
+    """Whether there is no payload, as opposed to an empty string or empty bytes."""
+    return not data and media_type not in (TEXT, _EMPTY_BYTES)
+
+
+def _read_union(data: bytes, kinds: list[Any], media_type: str) -> Any:
+    """At the top level, bytes and text are not JSON, so the media type selects the member."""
+    value = _as_it_is(data, media_type)
+    if is_absent(data, media_type):
+        return _one_of(None, tuple(kinds), "")
+    # This media type is also the default of the command line, so other members still get a chance at JSON.
+    if bytes in kinds and media_type.startswith(BYTES) and (not data or all(kind in (bytes, str, _NONE) for kind in kinds)):
+        return data
+    try:
+        if value is None and bytes in kinds and media_type != JSON:
+            return data
+        return _one_of(value, tuple(kind for kind in kinds if kind is not bytes), "")
+    except ValueError:
+        if bytes in kinds:
+            return data
+        if str in kinds:
+            return data.decode()
+        if not data and _NONE in kinds:
+            return None
+        raise
+
+
+def _unwrapped(wanted: Any) -> Any:
+    """The type behind `Annotated` and `NewType`."""
+    if typing.get_origin(wanted) is typing.Annotated:
+        return _unwrapped(typing.get_args(wanted)[0])
+    return _unwrapped(wanted.__supertype__) if hasattr(wanted, "__supertype__") else wanted
+
+
 def convert(value: Any, wanted: Any, at: str) -> Any:
     """Makes of what JSON has what a type says; `at` is where that stands."""
+    wanted = _unwrapped(wanted)
     origin = typing.get_origin(wanted)
-    if origin is typing.Annotated:
-        return convert(value, typing.get_args(wanted)[0], at)
     if wanted is Any or wanted is object or isinstance(wanted, typing.TypeVar):
         return value
-    if origin in _UNIONS:
+    if origin in _models.UNIONS:
         return _one_of(value, typing.get_args(wanted), at)
     if origin is typing.Literal:
         return value if value in typing.get_args(wanted) else _no(value, wanted, at)
@@ -98,8 +135,10 @@ def convert(value: Any, wanted: Any, at: str) -> Any:
         return None if wanted in (None, type(None)) else _no(value, wanted, at)
     if (origin or wanted) in _LISTS:
         return _list(value, wanted, at)
-    if (origin or wanted) in _DICTS or hasattr(wanted, "__total__"):  # which a TypedDict has
+    if (origin or wanted) in _DICTS:
         return _dict(value, wanted, at)
+    if hasattr(wanted, "__total__"):  # which a TypedDict has
+        return _typed_dict(value, wanted, at)
     return _single(value, wanted, at)
 
 
@@ -168,6 +207,8 @@ def _plain(value: Any) -> Any:
 
 
 def _as_it_is(data: bytes, media_type: str) -> Any:
+    if media_type == _EMPTY_BYTES:
+        return data
     try:
         text = data.decode()
     except UnicodeDecodeError:
@@ -213,15 +254,25 @@ def _dict(value: Any, wanted: Any, at: str) -> Any:
     return {keys(name): convert(one, kind, f"{at}.{name}".lstrip(".")) for name, one in value.items()}
 
 
+def _typed_dict(value: Any, wanted: Any, at: str) -> Any:
+    """Restores members such as bytes and times. As in Python itself, a member of another type is not an error."""
+    if not isinstance(value, dict):
+        return _no(value, wanted, at)
+    members = dict(value)
+    for name, kind in _models.type_hints(wanted).items():
+        if name in value:
+            with contextlib.suppress(ValueError):
+                members[name] = convert(value[name], kind, at)
+    return members
+
+
 def _single(value: Any, wanted: Any, at: str) -> Any:
     if not isinstance(wanted, type):
         return value
     if dataclasses.is_dataclass(wanted):
         return _dataclass(value, wanted, at)
-    if hasattr(wanted, "model_validate"):
-        return wanted.model_validate(value)
-    if hasattr(wanted, "parse_obj"):
-        return wanted.parse_obj(value)
+    if _models.is_model(wanted):
+        return _models.read(json.dumps(value).encode(), wanted)
     if wanted is float and isinstance(value, int) and not isinstance(value, bool):
         return float(value)
     if isinstance(value, wanted) and (wanted is bool or not isinstance(value, bool)):
@@ -248,6 +299,7 @@ _READERS: dict[type, Callable[[Any], Any]] = {
     decimal.Decimal: lambda number: decimal.Decimal(str(number)),
     uuid.UUID: uuid.UUID,
     bytes: lambda text: base64.b64decode(text, validate=True),
+    bytearray: lambda text: bytearray(base64.b64decode(text, validate=True)),
 }
 
 
@@ -262,7 +314,7 @@ def _dataclass(value: Any, wanted: Any, at: str) -> Any:
             given[name] = convert(value[name], kind, place)
         elif needed:
             raise ValueError(f"{place} is missing")
-    return wanted(**given)
+    return wanted(**_models.rename_keys(given, wanted))
 
 
 @functools.lru_cache(maxsize=1024)
@@ -277,7 +329,7 @@ def _fields(wanted: Any) -> list[tuple[str, Any, bool]]:
 
 
 def _no(value: Any, wanted: Any, at: str) -> Any:
-    shown = json.dumps(value, ensure_ascii=False)
+    shown = json.dumps(value, ensure_ascii=False, default=repr)
     raise ValueError(f"{at or 'it'} is {shown if len(shown) < 80 else shown[:80] + '...'}, which is no {_name(wanted)}")
 
 

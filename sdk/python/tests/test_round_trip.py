@@ -1,0 +1,185 @@
+"""Property test: a value of any supported type reaches the job, and comes back as a result, equal to what was sent."""
+
+import dataclasses
+import datetime
+import decimal
+import enum
+import os
+import random
+import uuid
+from collections import Counter
+from typing import Annotated, Any, Callable, Dict, List, Literal, NewType, Optional, Tuple, TypedDict, Union
+
+import pydantic
+import pydantic.v1
+import pytest
+from pydantic.alias_generators import to_camel
+
+from raftsman import JobClient, TaskTracker
+from raftsman._values import exact, read, show, write_payload, write_result
+from raftsman.dev import DevCluster
+
+CASES = 600
+#: Strings that look like JSON, base64 or nothing.
+STRINGS = ["", "null", "7", "true", '"q"', "{}", "[1]", "aGk=", "abcd", " ", "订单", "a\nb"]
+
+#: A type, and a function that draws values of it.
+Shape = Tuple[Any, Callable[[], Any]]
+Sku = NewType("Sku", bytes)
+
+
+class Carrier(enum.Enum):
+    SF = "顺丰"
+    UPS = "ups"
+
+
+class Shapes:
+    """Draws random types. `seen` counts the cases that the test exists for."""
+
+    def __init__(self, seed: int) -> None:
+        self.random = random.Random(seed)
+        self.seen: Counter[str] = Counter()
+
+    def any(self, depth: int, in_model: bool = False) -> Shape:
+        makers = [self.scalar, self.optional, self.list, self.dict, self.model, self.model]
+        if not in_model:
+            makers += [self.tuple, self.dataclass, self.typed_dict, self.old_model]
+        return self.random.choice(makers if depth else makers[:1])(depth - 1, in_model)
+
+    def scalar(self, depth: int, in_model: bool) -> Shape:
+        draw = self.random
+        shapes: List[Shape] = [
+            *[(str, lambda: draw.choice(STRINGS))] * 3,
+            (int, lambda: draw.randint(-(2**70), 2**70)),
+            (bool, lambda: draw.random() < 0.5),
+            (float, lambda: draw.uniform(-1, 1) * 10 ** draw.randint(-9, 18)),
+            (decimal.Decimal, lambda: decimal.Decimal(draw.randrange(10**6)) / 100),
+            (uuid.UUID, lambda: uuid.UUID(int=draw.getrandbits(128))),
+            (datetime.datetime, lambda: datetime.datetime.fromtimestamp(draw.randrange(2**31), datetime.timezone.utc)),
+            (Carrier, lambda: draw.choice(list(Carrier))),
+            *[(bytes, lambda: draw.choice(STRINGS).encode())] * 3,
+        ]
+        if not in_model:  # pydantic itself writes only bytes that are UTF-8.
+            shapes += [(kind, lambda: draw.choice([b"\xff\x00", b"abcd", b""])) for kind in (bytes, Sku, Annotated[bytes, 1])]
+        return draw.choice(shapes)
+
+    def optional(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(self.random.choice([0, depth]), in_model)
+        self.seen[f"optional {getattr(kind, '__name__', '')}"] += 1
+        return Optional[kind], lambda: value() if self.random.random() < 0.8 else None
+
+    def list(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth, in_model)
+        return List[kind], lambda: [value() for _ in range(self.random.randrange(3))]  # type: ignore[valid-type]
+
+    def dict(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth, in_model)
+        return Dict[str, kind], lambda: {key: value() for key in ("dry_run", "dryRun")}  # type: ignore[valid-type]
+
+    def tuple(self, depth: int, in_model: bool) -> Shape:
+        (first, one), (second, other) = self.any(depth), self.any(depth)
+        return Tuple[first, second], lambda: (one(), other())
+
+    def dataclass(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth)
+        made = dataclasses.make_dataclass("Data", [("dry_run", kind)])
+        return made, lambda: made(value())
+
+    def typed_dict(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth)
+        create: Any = TypedDict
+        return create("Members", {"dry_run": kind}), lambda: {"dry_run": value()}
+
+    def model(self, depth: int, in_model: bool) -> Shape:
+        kind, value = self.any(depth, in_model=True)
+        styles: Dict[str, Any] = {
+            "plain": ({}, {}),
+            "alias": ({"alias": "dryRun"}, {}),
+            "alias is another field": ({"alias": "other"}, {}),
+            "generator": ({}, {"alias_generator": to_camel, "extra": "forbid"}),
+            "by name": ({"alias": "dryRun"}, {"populate_by_name": True}),
+            "two aliases": ({"validation_alias": "in", "serialization_alias": "out"}, {"serialize_by_alias": True}),
+            "choices": ({"validation_alias": pydantic.AliasChoices("a", "b")}, {}),
+            "path": ({"validation_alias": pydantic.AliasPath("options", 1, "dry")}, {}),
+        }
+        style = self.random.choice(sorted(styles))
+        self.seen[style] += 1
+        field, config = styles[style]
+        fields: Any = {"dry_run": (kind, pydantic.Field(None, **field)), "other": (int, pydantic.Field(0, alias="_other"))}
+        made = pydantic.create_model("Model", __config__=config, **fields)
+
+        def draw() -> Any:
+            instance = made.model_construct()
+            instance.dry_run, instance.other = value(), 7
+            return instance
+
+        return made, draw
+
+    def old_model(self, depth: int, in_model: bool) -> Shape:
+        self.seen["pydantic 1"] += 1
+        made = pydantic.v1.create_model("Old", dry_run=(bool, pydantic.v1.Field(False, alias="dryRun")))
+        return made, lambda: made(dryRun=True)
+
+
+def test_values_of_random_types_round_trip() -> None:
+    seed = int(os.environ.get("SEED") or random.randrange(2**32))
+    print(f"SEED={seed}")
+    shapes = Shapes(seed)
+    for _ in range(CASES):
+        kind, draw = shapes.any(3)
+        for value in (draw(), draw(), draw()):
+            data, media_type = write_payload(value)
+            assert read(exact(show("payload", data), "payload"), kind, media_type) == value, (kind, data)
+            if value != b"":  # A result has no media type, so no bytes and None look the same.
+                assert read(write_result(value), kind) == value, (kind, data)
+    rare = ("alias", "alias is another field", "path", "pydantic 1", "optional bytes", "optional str")
+    assert all(shapes.seen[case] for case in rare), shapes.seen
+
+
+class Purge(pydantic.BaseModel):
+    action: Literal["purge"] = "purge"
+    dry_run: bool = pydantic.Field(False, alias="dryRun")
+
+
+class Archive(pydantic.BaseModel):
+    action: Literal["archive"] = "archive"
+    dry_run: bool = False
+
+
+class Plan(pydantic.BaseModel):
+    steps: List[Union[Purge, Archive]]
+
+
+class Purges(pydantic.RootModel[List[Purge]]):
+    pass
+
+
+@pydantic.dataclasses.dataclass
+class Cleanup:
+    dry_run: bool = pydantic.Field(False, alias="dryRun")
+
+
+@pytest.mark.parametrize(
+    "value", [Plan(steps=[Archive(dry_run=True), Purge(dryRun=True)]), Purges([Purge(dryRun=True)]), Cleanup(dryRun=True)]
+)
+def test_aliases_survive_in_unions_root_models_and_dataclasses(value: Any) -> None:
+    assert read(write_payload(value)[0], type(value)) == value
+
+
+def test_the_wire_has_field_names_and_other_producers_may_use_aliases() -> None:
+    assert write_payload(Purge(dryRun=True))[0] == b'{"action":"purge","dry_run":true}'
+    assert read(b'{"dryRun":true}', Purge).dry_run
+    assert read(b'{"dryRun":true,"dry_run":false}', Purge).dry_run
+
+
+def test_empty_and_ambiguous_payloads_survive_a_real_cluster(raftsman_cluster: DevCluster) -> None:
+    tracker = TaskTracker("round-trip")
+
+    @tracker.job("echo")
+    def echo(payload: Union[str, bytes, None] = None) -> str:
+        return repr(payload)
+
+    values = [None, b"\xff", *STRINGS, *(text.encode() for text in STRINGS)]
+    with tracker:
+        jobs = [JobClient().submit(echo, value) for value in values]
+        assert [job.result(30) for job in jobs] == [repr(value) for value in values]
