@@ -14,7 +14,7 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .errors import Refused
+from .errors import Refused, redact
 
 _ADDRESS_DEFAULT = "127.0.0.1:5870"
 _CONNECT_WITHIN = 1.0
@@ -40,6 +40,10 @@ class Access:
     key_file: str | None = None
     token: str | None = field(default=None, repr=False)
     token_file: str | None = None
+
+    def __repr__(self) -> str:
+        shown = ", ".join(f"{name}={value!r}" for name, value in vars(self).items() if name != "token")
+        return redact(f"Access({shown})")
 
 
 class Dialer:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 import os
+import stat
 from pathlib import Path
 from typing import IO, Any
 
@@ -12,13 +13,20 @@ from .errors import Refused
 
 logger = logging.getLogger("raftsman")
 
+#: Results and log lines may hold secrets, so only their owner can read them.
+_FILE_MODE, _DIRECTORY_MODE = 0o600, 0o700
+
 
 class Kept:
     """A directory that one live process has."""
 
     def __init__(self, directory: str | os.PathLike[str]) -> None:
         self._directory = Path(directory)
-        self._directory.mkdir(parents=True, exist_ok=True)
+        self._directory.mkdir(_DIRECTORY_MODE, parents=True, exist_ok=True)
+        _restrict(self._directory, _DIRECTORY_MODE)
+        for pattern in ("lock", "identity", "*.json", "*.new"):
+            for file in self._directory.glob(pattern):
+                _restrict(file, _FILE_MODE)
         self._lock = _locked(self._directory / "lock")
 
     def identity(self, fresh: str) -> str:
@@ -55,14 +63,29 @@ class Kept:
         self._lock.close()
 
 
+def _restrict(path: Path, mode: int) -> None:
+    """Tightens the mode of an existing path. A sticky directory, such as /tmp, is shared on purpose and keeps its mode."""
+    try:
+        current = path.stat().st_mode
+        if stat.S_IMODE(current) != mode and not current & stat.S_ISVTX:
+            path.chmod(mode)
+    except OSError as error:
+        logger.warning("cannot set mode %o on %s, so other users may be able to read results: %s", mode, path, error)
+
+
+def _create(file: Path) -> IO[str]:
+    return open(file, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, _FILE_MODE))
+
+
 def _write(file: Path, text: str) -> None:
     begun = file.with_suffix(".new")
-    begun.write_text(text, encoding="utf-8")
+    with _create(begun) as output:
+        output.write(text)
     begun.replace(file)
 
 
 def _locked(file: Path) -> IO[str]:
-    lock = file.open("w", encoding="utf-8")
+    lock = _create(file)
     try:
         import fcntl  # noqa: PLC0415 (Windows has none, and there nobody looks)
 

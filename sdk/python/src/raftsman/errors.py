@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
+
+_TOKEN_SECRET = re.compile(r"(rft_[^_\s]+_)[0-9A-Fa-f]{8,}")
 
 #: What to do about a reason, in the words of a Python program; the other reasons say it in their message.
 _CURES = {
     "UNAUTHENTICATED": "name the file with your token in RAFTSMAN_TOKEN_FILE",
     "PERMISSION_DENIED": "ask an admin for a token that may do this",
-    "JOB_NOT_FOUND": "finished jobs are forgotten after 7 days",
-    "RUN_NOT_FOUND": "finished runs are forgotten after 7 days",
+    "JOB_NOT_FOUND": "finished jobs are removed by age and by count; see `raftsman cluster limits`",
+    "RUN_NOT_FOUND": "finished runs are removed by age and by count; see `raftsman cluster limits`",
     "JOB_EXISTS": "cancel it, take another task_id, or submit with on_conflict='REPLACE'",
     "REVISION_CONFLICT": "read the job, and decide anew on what it is now",
     "IDEMPOTENCY_MISMATCH": "give each new call a new request_id",
@@ -40,11 +43,11 @@ class RaftsmanError(Exception):
         fields: dict[str, str] | None = None,
     ) -> None:
         cure = _CURES.get(reason)
-        super().__init__(f"{message}: {cure}" if cure else message)
+        super().__init__(redact(f"{message}: {cure}" if cure else message))
         self.reason = reason
         self.retryable = retryable
         self.maybe_done = maybe_done
-        self.fields = fields or {}
+        self.fields = {name: redact(problem) for name, problem in (fields or {}).items()}
 
 
 class Refused(RaftsmanError):
@@ -89,6 +92,15 @@ class JobFailed(RaftsmanError):
 
 class UnreadableValue(RaftsmanError, ValueError):
     """A payload or a result is not what its reader takes it for."""
+
+
+class TooManyBlockedJobs(RaftsmanError):
+    """A TaskTracker has ended because more than `blocked_max` jobs ignored their run timeout. Restart the process."""
+
+
+def redact(text: str) -> str:
+    """Hides the secret part of tokens, such as one that was given in place of a file name."""
+    return _TOKEN_SECRET.sub(r"\1***", text)
 
 
 def refusal(reason: str, message: str, *, status: int = 400, fields: dict[str, str] | None = None) -> Refused:
