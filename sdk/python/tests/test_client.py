@@ -240,3 +240,16 @@ def test_one_client_serves_many_threads() -> None:
         for thread in threads:
             thread.join()
     assert ids == ["42.0"] * 50
+
+
+def test_a_submit_reports_an_unchanged_job() -> None:
+    unchanged = {**ACCEPTED, "outcome": "REPLACED", "unchanged": True}
+
+    def answer(call: Asked) -> Any:
+        return {"results": [ACCEPTED, unchanged]} if call.path.endswith("batch") else unchanged
+
+    with jobtracker(answer) as server:
+        client = JobClient(server.address)
+        assert client.cron("k", "@daily").unchanged
+        assert [getattr(job, "unchanged", None) for job in client.submit_many([Job("k"), Job("k")])] == [False, True]
+        assert asyncio.run(AsyncJobClient(server.address).cron("k", "@daily")).unchanged

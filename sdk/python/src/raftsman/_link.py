@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 import http.client
 import json
 import os
 import random
 import select
+import socket
 import threading
 import time
 import urllib.parse
+from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from ._access import Access, Dialer, NotAsItMustBe
@@ -38,6 +41,36 @@ class Told(NamedTuple):
 
 class GivenUp(Exception):
     """The caller does not want the answer any more."""
+
+
+class Cancellation(threading.Event):
+    """A `given_up` event that also aborts the request in flight, so that the calling thread is free at once."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._guard = threading.Lock()
+        self._socket: socket.socket | None = None
+
+    def set(self) -> None:
+        """Cancels the call."""
+        with self._guard:
+            super().set()
+            if self._socket is not None:
+                with contextlib.suppress(OSError):
+                    socket.socket.shutdown(self._socket, socket.SHUT_RDWR)  # Below TLS, which the reader is using.
+
+    @contextlib.contextmanager
+    def aborting(self, connection: socket.socket) -> Iterator[None]:
+        """Shuts the connection down if the call is cancelled during the block."""
+        with self._guard:
+            if self.is_set():
+                raise ConnectionAbortedError("cancelled")
+            self._socket = connection
+        try:
+            yield
+        finally:
+            with self._guard:
+                self._socket = None
 
 
 class _Failed(Exception):
@@ -81,7 +114,8 @@ class Link:
         """
         given_up = given_up or threading.Event()
         until = float("inf") if patience is None else time.monotonic() + patience
-        request = _Request(method, path, None if body is None else json.dumps(body).encode(), request_id)
+        cancellation = given_up if isinstance(given_up, Cancellation) else None
+        request = _Request(method, path, None if body is None else json.dumps(body).encode(), request_id, cancellation)
         maybe_done, pause, hopeless = False, _PAUSE_MIN, 0
         for tries in range(1, 1 << 62):
             left = until - time.monotonic()
@@ -96,6 +130,8 @@ class Link:
             except _Failed as error:
                 failed = error
                 maybe_done |= changes and failed.error.maybe_done
+            if cancellation and cancellation.is_set():
+                raise GivenUp
             if turn == self._turn:
                 self._turn = (turn + 1) % len(self.addresses)
             asked_all = tries % len(self.addresses) == 0
@@ -170,6 +206,7 @@ class _Request(NamedTuple):
     path: str
     body: bytes | None
     request_id: str | None
+    cancellation: Cancellation | None
 
 
 class _Answer(NamedTuple):
@@ -209,9 +246,10 @@ class _Connection(http.client.HTTPConnection):
         if self._bearer:
             headers["Authorization"] = self._bearer
         self.was_sent = True
-        self.request(request.method, request.path, request.body, headers)
-        answer = self.getresponse()
-        return _Answer(answer.status, answer.read().decode("utf-8", "replace"), answer.headers)
+        with request.cancellation.aborting(self.sock) if request.cancellation else contextlib.nullcontext():
+            self.request(request.method, request.path, request.body, headers)
+            answer = self.getresponse()
+            return _Answer(answer.status, answer.read().decode("utf-8", "replace"), answer.headers)
 
     def is_alive(self) -> bool:
         """Whether the other side has not hung up meanwhile; it has nothing else to say."""

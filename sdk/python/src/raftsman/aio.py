@@ -8,6 +8,7 @@ import functools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, overload
 
+from ._link import Cancellation
 from .client import JobClient, JobHandle, JobInfo
 from .errors import Refused
 from .options import Job, JobOptions, Kind
@@ -69,15 +70,19 @@ class AsyncJobHandle:
 
     def __init__(self, client: AsyncJobClient, job: JobHandle) -> None:
         self._client, self.job = client, job
-        self.id, self.outcome = job.id, job.outcome
+        self.id, self.outcome, self.unchanged = job.id, job.outcome, job.unchanged
 
     @overload
     async def result(self, timeout: float | None = None) -> Any: ...
     @overload
     async def result(self, timeout: float | None = None, *, returns: type[T]) -> T: ...
     async def result(self, timeout: float | None = None, *, returns: Any = Any) -> Any:
-        """See `JobHandle.result`."""
-        return await self._client.call(functools.partial(self.job.result, timeout, returns=returns))
+        """See `JobHandle.result`. Cancelling the `await` ends the wait and frees its thread; the job continues."""
+        cancellation = Cancellation()
+        try:
+            return await self._client.call(lambda: self.job._result_of(self.job._wait(timeout, cancellation), returns))
+        finally:
+            cancellation.set()
 
     async def info(self) -> JobInfo:
         """See `JobHandle.info`."""

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, overload
 
-from . import _values
+from . import _redirect, _values
 from ._access import Access
-from ._link import ANSWER_WITHIN, Link, path, query
+from ._link import ANSWER_WITHIN, Cancellation, Link, path, query
 from ._spans import read_instant
 from .errors import JobFailed, NotDone, NotFinished, Refused, UnreadableValue, refusal_in_batch
 from .feedback import Feedback, Listener
@@ -43,7 +43,9 @@ class JobClient:
         patience: float = 30.0,
         access: Access | None = None,
     ) -> None:
-        self._link = Link(_access(addresses, access))
+        access = _access(addresses, access)
+        self._own_link = Link(access)
+        self._has_address, self._created_under = bool(access.addresses), _redirect.current()
         self.node_group = node_group
         self.identity = identity or f"client-{uuid.uuid4().hex[:16]}"
         self.patience = patience
@@ -59,7 +61,7 @@ class JobClient:
         """
         job = self._job(Job(kind, payload, **options))
         told = self._change("jobs", body=job, request_id=request_id)
-        return JobHandle(self, told["job_id"], told["outcome"], told["revision"])
+        return self._submitted(told)
 
     def cron(self, kind: Kind, expression: str, payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:
         """Runs a job at each instant of an expression.
@@ -78,9 +80,7 @@ class JobClient:
             return []
         told = self._change("jobs", "batch", body=body, request_id=request_id)
         return [
-            refusal_in_batch(one.get("refusal", {}))
-            if one["outcome"] == "REFUSED"
-            else JobHandle(self, one["job_id"], one["outcome"], one["revision"])
+            refusal_in_batch(one.get("refusal", {})) if one["outcome"] == "REFUSED" else self._submitted(one)
             for one in told["results"]
         ]
 
@@ -117,13 +117,24 @@ class JobClient:
 
     def close(self) -> None:
         """Closes its connections; it opens new ones when it is used again."""
-        self._link.close()
+        self._own_link.close()
 
     def __enter__(self) -> JobClient:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    @property
+    def _link(self) -> Link:
+        """A client without an explicit address follows a test cluster that started after it was created."""
+        test_cluster = _redirect.current()
+        if test_cluster is None or self._has_address or test_cluster is self._created_under:
+            return self._own_link
+        return test_cluster
+
+    def _submitted(self, result: dict[str, Any]) -> JobHandle:
+        return JobHandle(self, result["job_id"], result["outcome"], result["revision"], result.get("unchanged", False))
 
     def _job(self, job: Job) -> dict[str, Any]:
         kind, of_function = named(job.kind)
@@ -199,12 +210,15 @@ class JobHandle:
 
     After a submit `outcome` is `ACCEPTED`, `EXISTS` or `REPLACED`. What acts on the job answers what that achieved, in the
     words of the product, such as `CANCEL_REQUESTED`.
+
+    `unchanged` is true if the outcome is `REPLACED` but an identical periodic job existed, so nothing changed.
     """
 
     client: JobClient = field(repr=False, compare=False)
     id: str
     outcome: str = field(default="", compare=False)
     revision: int = field(default=0, compare=False)
+    unchanged: bool = field(default=False, compare=False)
 
     @overload
     def result(self, timeout: float | None = None) -> Any: ...
@@ -215,7 +229,9 @@ class JobHandle:
 
         Raises `JobFailed` if it did not succeed, and `NotFinished` if the timeout (seconds) comes first.
         """
-        ended = self.wait(timeout)
+        return self._result_of(self.wait(timeout), returns)
+
+    def _result_of(self, ended: Ended, returns: Any) -> Any:
         if ended.state != "SUCCEEDED":
             raise JobFailed(self.id, ended.state, ended.error, ended.attempts)
         try:
@@ -225,6 +241,9 @@ class JobHandle:
 
     def wait(self, timeout: float | None = None) -> Ended:
         """Waits for the end, however that is. Raises `NotFinished` if the timeout (seconds) comes first."""
+        return self._wait(timeout, None)
+
+    def _wait(self, timeout: float | None, cancellation: Cancellation | None) -> Ended:
         until = float("inf") if timeout is None else time.monotonic() + timeout
         state = "not known"
         while True:
@@ -233,7 +252,7 @@ class JobHandle:
             where = path("jobs", self.id, "result") + query(timeout=f"{max(round(hold * 1000), 1)}ms")
             how: Any = {"patience": min(self.client.patience, left + 1), "answer_within": hold + ANSWER_WITHIN}
             try:
-                told = self.client._link.call("GET", where, **how).value
+                told = self.client._link.call("GET", where, given_up=cancellation, **how).value
                 if told["done"]:
                     return Ended.of(told)
                 state = told["state"]

@@ -9,6 +9,9 @@ import subprocess
 import threading
 from typing import Any
 
+from . import _redirect
+from ._access import Access
+from ._link import Link
 from .client import JobClient
 
 _READY_WITHIN = 30.0
@@ -23,13 +26,15 @@ class DevCluster:
     """JobTrackers in one process, with throw-away data. They end with the `with` block.
 
     The program is RAFTSMAN_BINARY, else `raftsman` of the PATH. Meanwhile RAFTSMAN_ADDR names the cluster, so that a
-    `JobClient()` or `TaskTracker()` anywhere in this process finds it.
+    `JobClient()` or `TaskTracker()` anywhere in this process finds it. A client that already exists, such as a module-level
+    one, uses it too, unless that client was given an address.
     """
 
     def __init__(self, nodes: int = 1) -> None:
         self._nodes = nodes
         self._process: subprocess.Popen[str] | None = None
         self._before: dict[str, str] = {}
+        self._link: Link | None = None
         #: `host:port` of each JobTracker, with commas between.
         self.addresses = ""
 
@@ -57,9 +62,14 @@ class DevCluster:
         finally:
             late.cancel()
         os.environ["RAFTSMAN_ADDR"] = self.addresses
+        self._link = Link(Access(self.addresses))
+        _redirect.add(self._link)
         return self
 
     def __exit__(self, *_: object) -> None:
+        if self._link:
+            _redirect.remove(self._link)
+            self._link = None
         process = self._process
         if process:
             process.terminate()
