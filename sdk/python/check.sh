@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 PYTHON=${PYTHON:-python3}
-PACKAGES=(pytest==8.4.2 pydantic==2.12.5)
+PACKAGES=(pytest==8.4.2 pydantic==2.12.5 django==4.2.30)
 RAFTSMAN_BINARY=$(command -v "${RAFTSMAN_BINARY:-raftsman}") || { echo "which raftsman? name it in RAFTSMAN_BINARY"; exit 1; }
 RAFTSMAN_BINARY=$(realpath "$RAFTSMAN_BINARY")
 version=$("$PYTHON" -c 'import sys; print("%d.%d" % sys.version_info[:2])')

@@ -115,6 +115,7 @@ class Leader:
         #: What is answered before anything else, by path.
         self.before: dict[str, list[Any]] = {}
         self.is_silent = False
+        self.limits: dict[str, Any] = {}
         self._after = stop_working_after
 
     def push(self, execution: int, kind: str = "k", payload: Any = "", **more: Any) -> None:
@@ -156,7 +157,7 @@ class Leader:
         if not poll["leave"]:
             self.changed.wait_for(lambda: self.jobs or self.stops or self.is_silent, 0.1)
         stop = [{"execution": one, "reason": why, "grace": "100ms"} for one, why in self.stops.items() if one in poll["running"]]
-        return {"stop_working_after": self._after, "jobs": list(self.jobs.values()), "stop": stop}
+        return {"stop_working_after": self._after, "jobs": list(self.jobs.values()), "stop": stop, "limits": self.limits}
 
     def _report(self, report: dict[str, Any]) -> Any:
         self.progress += report["progress"]

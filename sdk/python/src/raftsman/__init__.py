@@ -7,7 +7,7 @@ RAFTSMAN_CA_FILE, RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE
 from ._access import Access
 from .aio import AsyncJobClient, AsyncJobHandle
 from .client import Ended, JobClient, JobHandle, JobInfo, LogLine
-from .context import Failed, JobContext, Later, Stopped, current_job
+from .context import Failed, JobContext, Killed, Later, Stopped, current_job
 from .errors import (
     Conflict,
     JobFailed,
@@ -18,6 +18,7 @@ from .errors import (
     OutcomeUnknown,
     RaftsmanError,
     Refused,
+    TooManyBlockedJobs,
     UnreadableValue,
 )
 from .feedback import Feedback, Listener
@@ -39,6 +40,7 @@ __all__ = [
     "JobHandle",
     "JobInfo",
     "JobOptions",
+    "Killed",
     "Later",
     "Listener",
     "LogLine",
@@ -51,6 +53,7 @@ __all__ = [
     "Refused",
     "Stopped",
     "TaskTracker",
+    "TooManyBlockedJobs",
     "UnreadableValue",
     "current_job",
 ]

@@ -1,4 +1,4 @@
-"""One execution: runs the function of a job, and stops it in two steps if it is told to."""
+"""One execution: runs the function of a job, and stops it on request: first by a flag, then by `Stopped`, then by `Killed`."""
 
 from __future__ import annotations
 
@@ -7,13 +7,14 @@ import ctypes
 import enum
 import logging
 import threading
+import time
 from typing import Any, Callable
 
-from . import _function
+from . import _django, _function
 from ._function import Function
 from ._journal import Journal, current
 from ._spans import now
-from .context import JobContext, Stopped
+from .context import JobContext, Killed, Stopped
 
 logger = logging.getLogger("raftsman")
 
@@ -40,6 +41,9 @@ class Execution:
         self.timeout_at = self.kill_at = float("inf")
         #: Either its result is told, or it is given back while it runs.
         self.has_ended = self.is_abandoned = False
+        #: It has outlived its run timeout for so long that it no longer counts against the slots.
+        self.is_blocked = False
+        self._grace, self._began = float("inf"), now()
         self._function, self._limits = function, limits
         self._gate = threading.Lock()
         self._thread: int | None = None
@@ -53,12 +57,13 @@ class Execution:
         token = current.set(self.job)
         try:
             said = self._call()
-        except Stopped as late:  # It came just behind the end of the function.
+        except (Stopped, Killed) as late:  # It came just behind the end of the function.
             said = self._failed(late)
         try:
             self._leave()
-        except Stopped:
+        except (Stopped, Killed):
             self._leave()
+        _django.close_stale_connections()
         current.reset(token)
         ended(self, self._told(said, began))
 
@@ -72,20 +77,23 @@ class Execution:
             self._task = (asyncio.get_running_loop(), task)
             if self.cause is not None:
                 self._cancel()
+        said = None
         try:
-            value = await self._function.call(*self._function.arguments(self.job))
-            said = _function.succeeded(value, self._limits[0])
+            async with _django.around_async_job():
+                value = await self._function.call(*self._function.arguments(self.job))
+                said = _function.succeeded(value, self._limits[0])
         except BaseException as error:
-            said = self._failed(error)
+            said = said or self._failed(error)  # A cancellation that arrives after the function returned changes nothing.
         with self._gate:
             self._task = None
         ended(self, self._told(said, began))
 
-    def stop(self, cause: Cause, reason: str, kill_at: float) -> None:
+    def stop(self, cause: Cause, reason: str, grace: float) -> None:
         """The first step: it is asked. The first cause stays."""
         if self.cause is not None:
             return
-        self.kill_at = kill_at
+        self._grace = grace
+        self.kill_at = time.monotonic() + grace
         self.job._reason = f"{cause.value}: {reason}" if reason else cause.value
         with self._gate:
             self.cause = cause
@@ -93,15 +101,42 @@ class Execution:
         self.job._stop.set()
 
     def kill(self) -> None:
-        """The second step: `Stopped` is raised in its code, which a call outside of Python's reach delays."""
+        """Raises `Stopped` in its code the first time, and `Killed` after that. A call into C delays both."""
         self.kill_at = float("inf")
         with self._gate:
             if not self._function.interrupt:
                 return
             self._cancel()
-            if self._thread is not None and not self._interrupted:
+            if self._thread is not None:
+                error = self._timed(Killed if self._interrupted else Stopped)
                 self._interrupted = self.job._heard = True
-                _raise_in(self._thread, Stopped)
+                _raise_in(self._thread, error)
+
+    def _timed(self, kind: type[BaseException]) -> type[BaseException]:
+        """A subclass that starts the next grace period when Python instantiates it, which is when it reaches the job.
+
+        A job that returns late from a call into C thus still receives `Stopped` first, and has time to clean up.
+        """
+
+        def init(error: BaseException, *args: object) -> None:
+            kind.__init__(error, *(args or (self.job._reason,)))
+            self.kill_at = time.monotonic() + self._grace
+
+        return type(kind.__name__, (kind,), {"__init__": init, "__module__": kind.__module__})
+
+    def blocked_result(self) -> dict[str, Any]:
+        """The result of a job that cannot be stopped. It allows no retry, which would run beside the blocked thread."""
+        return self._told({"action": "EXECUTE_FAILED", "error": "did not stop after its run timeout"}, self._began)
+
+    @property
+    def was_killed(self) -> bool:
+        """Whether `Stopped` has been sent to its thread."""
+        return self._interrupted
+
+    @property
+    def is_in_thread(self) -> bool:
+        """Whether a plain function is still running."""
+        return self._thread is not None
 
     @property
     def was_interrupted(self) -> bool:
@@ -110,13 +145,14 @@ class Execution:
 
     def _call(self) -> dict[str, Any]:
         try:
+            _django.close_stale_connections()
             value = self._function.call(*self._function.arguments(self.job))
             return _function.succeeded(value, self._limits[0])
         except BaseException as error:
             return self._failed(error)
 
     def _failed(self, error: BaseException) -> dict[str, Any]:
-        if self.cause is not None and isinstance(error, (Stopped, asyncio.CancelledError)):
+        if self.cause is not None and isinstance(error, (Stopped, Killed, asyncio.CancelledError)):
             return {"action": "EXECUTE_EXCEPTION", "error": self.job._reason}
         said = _function.failed(error, self._limits[1])
         if said["action"] == "EXECUTE_EXCEPTION":

@@ -25,7 +25,7 @@ from ._link import NEWS_WITHIN, GivenUp, Link, path
 from ._spans import seconds
 from ._teller import Teller
 from ._workers import Workers
-from .errors import Conflict, NotAllowed
+from .errors import Conflict, NotAllowed, TooManyBlockedJobs
 
 logger = logging.getLogger("raftsman")
 
@@ -36,6 +36,10 @@ _LITTLE_TIME = 1.0
 _PREDECESSOR = 15.0
 #: Executions that have ended and may come again, since an answer was under way.
 _ENDED_MAX = 16_384
+#: The cluster ends a run as DEAD three grace periods after its timeout and sends other work, so the slot is freed before that.
+_GRACES_UNTIL_FREE = 2
+#: A new leader does not watch earlier timeouts, so the run is also failed from here. Normally it is already DEAD by then.
+_GRACES_UNTIL_FAILED = 4
 
 
 class Session:
@@ -49,16 +53,22 @@ class Session:
         ready: threading.Event,
         *,
         slots: int,
+        blocked_max: int,
         kept: Kept | None,
         drain_timeout: float,
         loop: asyncio.AbstractEventLoop | None,
     ) -> None:
         self._link, self._functions, self._slots = link, functions, slots
+        self._blocked_max = blocked_max
+        #: Set when too many jobs are blocked. The session then drains, and `run` raises it.
+        self.failure: TooManyBlockedJobs | None = None
         self._drain_timeout, self._loop, self._has_own_loop = drain_timeout, loop, loop is None
         self._who = {**who, "start_number": random.randrange(1, 2**53)}  # noqa: S311
         self._changed = threading.Condition()
         self._teller = Teller(link, self._who, kept, self._changed)
         self._running: dict[str, Execution] = {}
+        #: Executions that still run although the cluster no longer counts them.
+        self._abandoned: list[Execution] = []
         #: With the reason for which it was given back, if it was.
         self._ended: collections.OrderedDict[str, str | None] = collections.OrderedDict()
         self._workers = Workers(f"raftsman-{who['node_group']}")
@@ -83,7 +93,7 @@ class Session:
         try:
             for number in itertools.count(1):
                 if self._poll(number):
-                    return
+                    break
                 if self._gone.is_set():
                     raise GivenUp
         except GivenUp:
@@ -97,6 +107,14 @@ class Session:
             self._workers.end()
             if self._loop and self._has_own_loop:
                 self._loop.call_soon_threadsafe(self._loop.stop)
+        if self.failure:
+            raise self.failure
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether it is connected to the cluster and has not failed."""
+        is_connected = self._ready.is_set() and time.monotonic() < self._work_until
+        return is_connected and self.failure is None and not self._gone.is_set()
 
     def drain(self, timeout: float | None = None) -> None:
         """Takes nothing new, and leaves when all has ended. May be called by a signal's handler, so it takes no lock."""
@@ -129,7 +147,7 @@ class Session:
                 execution = self._running.get(order["execution"])
                 if execution:
                     grace = seconds(order.get("grace"), self._grace)
-                    execution.stop(Cause.TERMINATED, order.get("reason", ""), time.monotonic() + grace)
+                    execution.stop(Cause.TERMINATED, order.get("reason", ""), grace)
         self._ready.set()
         return False
 
@@ -172,7 +190,7 @@ class Session:
             self._give_back(execution, "UNKNOWN_KIND")
         elif self._draining:
             self._give_back(execution, "DRAINING")
-        elif len(self._running) >= slots:
+        elif len(self._running) >= slots and sum(not one.is_blocked for one in self._running.values()) >= slots:
             self._give_back(execution, "NO_SLOT")
         else:
             self._begin(told, function)
@@ -193,9 +211,9 @@ class Session:
         execution.journal.close()
         interrupted = execution.was_interrupted and said["action"] == "EXECUTE_EXCEPTION"
         with self._changed:
+            execution.has_ended = True
             if execution.is_abandoned:
                 return
-            execution.has_ended = True
         if not interrupted:
             self._teller.owe(said)
         with self._changed:
@@ -222,18 +240,53 @@ class Session:
                 running = list(self._running.values())
             for execution in running:
                 if now >= self._work_until:
-                    execution.stop(Cause.CUT_OFF, "", now + min(self._grace, _LITTLE_TIME))
+                    execution.stop(Cause.CUT_OFF, "", min(self._grace, _LITTLE_TIME))
                 elif now >= self._drain_until:
-                    execution.stop(Cause.DRAINING, "", now + min(self._grace, _LITTLE_TIME))
+                    execution.stop(Cause.DRAINING, "", min(self._grace, _LITTLE_TIME))
                 elif now >= execution.timeout_at:
-                    execution.stop(Cause.TIMED_OUT, "", now + self._grace)
+                    execution.stop(Cause.TIMED_OUT, "", self._grace)
                 if now >= execution.kill_at:
                     execution.kill()
+            self._replace_blocked(running, now)
             if now >= self._drain_until + 2 * _LITTLE_TIME:
                 self._abandon(running)
             if now >= self._goes_at(now):
                 self._gone.set()
                 self._teller.end()
+
+    def _replace_blocked(self, running: list[Execution], now: float) -> None:
+        """Frees the slots of jobs that ignore their timeout, and fails the session if there are too many."""
+        for execution in running:
+            overdue = now - execution.timeout_at
+            execution.is_blocked |= overdue >= _GRACES_UNTIL_FREE * self._grace
+            if overdue >= _GRACES_UNTIL_FAILED * self._grace + _LITTLE_TIME:
+                self._fail_blocked(execution)
+        with self._changed:
+            blocked = self._abandoned = [execution for execution in self._abandoned if not execution.has_ended]
+        for execution in blocked:
+            if now >= execution.kill_at:
+                execution.kill()
+        if len(blocked) > self._blocked_max and not self._draining:
+            self.failure = TooManyBlockedJobs(
+                f"{len(blocked)} jobs are blocked past their run timeout (blocked_max = {self._blocked_max});"
+                " restart the process, and give blocking calls a timeout",
+                reason="TOO_MANY_BLOCKED_JOBS",
+            )
+            logger.error("the TaskTracker is shutting down: %s", self.failure)
+            self.drain()
+
+    def _fail_blocked(self, execution: Execution) -> None:
+        with self._changed:
+            if execution.has_ended or execution.is_abandoned:
+                return
+            execution.is_abandoned = True
+            self._abandoned.append(execution)
+        logger.error("%s did not stop after its run timeout; its thread is abandoned and its slot is replaced", execution.job)
+        execution.journal.close()
+        self._teller.owe(execution.blocked_result())
+        with self._changed:
+            del self._running[execution.id]
+            self._remember(execution.id, None)
 
     def _goes_at(self, now: float) -> float:
         """When it ends although the cluster does not answer: soon if there is nothing to tell but good bye."""
@@ -244,10 +297,13 @@ class Session:
     def _stop_the_rest(self) -> None:
         """Nothing runs beyond the session, since others will run it."""
         with self._changed:
-            running = list(self._running.values())
+            running = [*self._running.values(), *self._abandoned]
         for execution in running:
-            execution.stop(Cause.CUT_OFF, "", float("inf"))
-            execution.kill()
+            execution.stop(Cause.CUT_OFF, "", _LITTLE_TIME)
+            if not execution.was_killed:
+                execution.kill()
+        if running:
+            threading.Thread(target=_kill_until_ended, args=(running,), name="raftsman-kill", daemon=True).start()
 
     def _abandon(self, running: list[Execution]) -> None:
         """What does not stop ends with the process, which is about to."""
@@ -256,6 +312,7 @@ class Session:
                 if not execution.has_ended and not execution.is_abandoned:
                     logger.error("%s does not stop; it is given back and ends with this process", execution.job)
                     execution.is_abandoned = True
+                    self._abandoned.append(execution)
                     del self._running[execution.id]
                     self._give_back(execution.id, "INTERRUPTED")
 
@@ -265,6 +322,15 @@ class Session:
             self._loop = asyncio.new_event_loop()
             threading.Thread(target=self._loop.run_forever, name="raftsman-async", daemon=True).start()
         return self._loop
+
+
+def _kill_until_ended(executions: list[Execution]) -> None:
+    """Continues to escalate after the session, because a host application may keep the process alive."""
+    while executions := [execution for execution in executions if execution.is_in_thread]:
+        time.sleep(_TICK)
+        for execution in executions:
+            if time.monotonic() >= execution.kill_at:
+                execution.kill()
 
 
 def fresh_identity(host: str) -> str:

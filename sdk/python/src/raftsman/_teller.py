@@ -143,7 +143,7 @@ class Teller:
                 self._complete([result])
             return
         if answer is None:
-            told = {name: value for name, value in results[0].items() if not name.startswith("result")}
+            told = {name: value for name, value in results[0].items() if not name.startswith(("result", "retry_after"))}
             self._insist("complete", results=[{**told, "action": "EXECUTE_EXCEPTION", "error": self._refusal}])
         for one in (answer or {}).get("answers", []):
             if one["outcome"] == "STALE":

@@ -28,6 +28,10 @@ class Stopped(Exception):
     """Raised in a job that was told to stop. Clean up and let it pass."""
 
 
+class Killed(BaseException):
+    """Raised in a job that is still running one grace period after `Stopped`. `except Exception` does not catch it."""
+
+
 class _Logger(logging.LoggerAdapter):  # type: ignore[type-arg]  # It takes none before Python 3.11.
     """Marks its records with their job, so that threads of the job may log too."""
 
@@ -115,7 +119,7 @@ class JobContext:
         """How far it is: a part of 1, such as 0.4, or so many of a total."""
         if total is None:
             done, total = round(min(max(done, 0), 1) * 100), 100
-        self._journal.progress(int(done), total)
+        self._journal.progress(int(done), int(total))
 
     @property
     def cancelled(self) -> bool:

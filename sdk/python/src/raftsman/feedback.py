@@ -14,10 +14,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Callable
 
-from . import _values
+from . import _django, _values
 from ._complaints import Complaints
 from ._link import NEWS_WITHIN, GivenUp, Link, path
-from ._signals import until_told_to_end
+from ._signals import on_shutdown_signal
 from ._spans import read_instant
 from ._workers import Workers
 from .errors import NotAllowed, RaftsmanError
@@ -107,7 +107,7 @@ class Listener:
     def run(self) -> None:
         """Listens until SIGTERM or SIGINT, then stops as `stop` does."""
         told = threading.Event()
-        with until_told_to_end(lambda _: told.set()):
+        with on_shutdown_signal(lambda _: told.set()):
             while not self._over and not told.wait(0.2):
                 pass
             self.stop()
@@ -217,6 +217,7 @@ class Listener:
 
     def _handle(self, feedback: Feedback) -> None:
         error: str | None = None
+        _django.close_stale_connections()
         try:
             answer = self._handler(feedback)
             if inspect.isawaitable(answer):
@@ -224,6 +225,7 @@ class Listener:
         except BaseException as failure:
             logger.warning("the handler of %s failed", feedback.run_id, exc_info=True)
             error = f"{type(failure).__name__}: {failure}"[:_ERROR_CHARS_MAX].encode("utf-8", "replace").decode()
+        _django.close_stale_connections()
         run_id, attempt = feedback.run_id, feedback.attempt
         with self._changed:
             self._handled[run_id] = (attempt, error)
@@ -238,4 +240,5 @@ class Listener:
 
 
 async def _awaited(answer: Any) -> Any:
-    return await answer
+    async with _django.around_async_job():
+        return await answer

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
 import os
+import signal
 import socket
 import threading
 from collections.abc import Iterator
@@ -17,12 +19,15 @@ from ._journal import JobLogHandler
 from ._kept import Kept
 from ._link import Link
 from ._session import Session, fresh_identity
-from ._signals import until_told_to_end
+from ._signals import is_handled_by_application, on_shutdown_signal
 from .errors import NotDone
 
 logger = logging.getLogger("raftsman")
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+#: Background tasks of `run_async` that hold back a signal until they have drained.
+_draining_tasks: set[asyncio.Task[Any]] = set()
 
 
 class TaskTracker:
@@ -38,6 +43,10 @@ class TaskTracker:
     It runs `slots` jobs at a time: plain functions in threads, async ones on one loop. `identity` is its stable name. With a
     `results_dir` results that the cluster has not acknowledged outlive the process, and so does the name. What runs longer
     than `drain_timeout` seconds after it was told to end is interrupted and runs elsewhere.
+
+    A job that is blocked in a call into C cannot be stopped. About 30 seconds after its run timeout, its slot is replaced. With
+    more than `blocked_max` such jobs (default: `slots`), the TaskTracker becomes unhealthy, drains and raises
+    `TooManyBlockedJobs`.
     """
 
     def __init__(
@@ -49,10 +58,12 @@ class TaskTracker:
         results_dir: str | os.PathLike[str] | None = None,
         drain_timeout: float = 25.0,
         access: Access | None = None,
+        blocked_max: int | None = None,
     ) -> None:
         self.node_group = node_group
         self.identity = identity
         self.slots = slots
+        self._blocked_max = blocked_max
         self._results_dir, self._drain_timeout, self._access = results_dir, drain_timeout, access
         self._functions: dict[str | None, Function] = {}
         self._session: Session | None = None
@@ -68,7 +79,7 @@ class TaskTracker:
         result. An exception is a retry if there are any left, `Failed` is none, and `Later` is one when it says.
 
         A job that is to stop sees `ctx.cancelled`; an async one is cancelled. One that goes on has `Stopped` raised in it
-        after a grace. With `interrupt=False` neither happens.
+        after a grace period, and `Killed` after another. With `interrupt=False` it only sees `ctx.cancelled`.
         """
 
         def register(call: F) -> F:
@@ -89,12 +100,25 @@ class TaskTracker:
         """
         if not logging.getLogger().handlers:
             logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
-        with self._open(None) as session, until_told_to_end(self._told_to_end):
+        with self._open(None) as session, on_shutdown_signal(self._told_to_end):
             session.run()
 
     async def run_async(self) -> None:
-        """The same inside of a running loop, which its async functions share. If it is cancelled it drains."""
-        with self._open(asyncio.get_running_loop()) as session, until_told_to_end(self._told_to_end):
+        """Like `run`, but inside a running loop, which its async functions share. If it is cancelled, it drains.
+
+        The application keeps its signals. Its own handlers are called at once. If it has none and does not await this task,
+        the signal takes its default effect after the drain.
+        """
+        task = asyncio.current_task()
+
+        def on_signal(number: int) -> None:
+            self._told_to_end(number)
+            # asyncio has no public way to ask whether a task is awaited; an awaited task has a done callback.
+            if task and not getattr(task, "_callbacks", True) and not is_handled_by_application(number):
+                _draining_tasks.add(task)
+                task.add_done_callback(functools.partial(_raise_after_last_drain, number))
+
+        with self._open(asyncio.get_running_loop()) as session, on_shutdown_signal(on_signal, forward=True):
             running = asyncio.ensure_future(asyncio.to_thread(session.run))
             try:
                 await asyncio.shield(running)
@@ -137,6 +161,12 @@ class TaskTracker:
         """Whether the cluster knows it within that time."""
         return self._ready.wait(timeout)
 
+    @property
+    def healthy(self) -> bool:
+        """For a health check: whether it is running, is connected to the cluster and has not too many blocked jobs."""
+        session = self._session
+        return session is not None and session.is_healthy
+
     def __enter__(self) -> TaskTracker:
         self.start()
         return self
@@ -167,7 +197,8 @@ class TaskTracker:
         try:
             who = {"node_group": self.node_group, "identity": self.identity}
             how: Any = {"slots": self.slots, "kept": kept, "drain_timeout": self._drain_timeout, "loop": loop}
-            self._session = Session(link, who, self._functions, self._ready, **how)
+            blocked_max = self.slots if self._blocked_max is None else self._blocked_max
+            self._session = Session(link, who, self._functions, self._ready, blocked_max=blocked_max, **how)
             yield self._session
         finally:
             for handler in handlers:
@@ -176,3 +207,9 @@ class TaskTracker:
             link.close()
             if kept:
                 kept.close()
+
+
+def _raise_after_last_drain(number: int, task: asyncio.Task[Any]) -> None:
+    _draining_tasks.discard(task)
+    if not _draining_tasks:
+        signal.raise_signal(number)

@@ -1,0 +1,177 @@
+"""Jobs that swallow cancellation, block in C or raise invalid exceptions must not wedge the TaskTracker."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime
+import decimal
+import threading
+from typing import Any
+
+import pytest
+
+import raftsman
+from jobtracker import PATIENCE, Leader, refusal
+from raftsman import JobContext, Later, Stopped
+from test_tasktracker import leader, result, tracker_of
+
+__all__ = ["leader"]
+
+
+def wait_until_running(leader: Leader, execution: int) -> None:
+    leader.wait(lambda: str(execution) in leader.polls[-1]["running"])
+
+
+def wait_for_polls(leader: Leader, count: int) -> None:
+    total = len(leader.polls) + count
+    leader.wait(lambda: len(leader.polls) >= total)
+
+
+def test_a_job_that_swallows_stopped_is_killed(leader: Leader) -> None:
+    tracker, caught = tracker_of(leader), []
+
+    @tracker.job("k")
+    def mail() -> None:
+        while True:
+            try:
+                threading.Event().wait(0.01)
+            except Exception as error:
+                caught.append(error)
+
+    with tracker:
+        leader.push(1)
+        wait_until_running(leader, 1)
+        leader.stop(1, "enough")
+        assert result(leader, 1)["error"] == "terminated: enough"
+    assert [isinstance(error, Stopped) for error in caught] == [True]
+
+
+def test_a_job_that_returns_late_from_c_still_receives_stopped_first(leader: Leader) -> None:
+    tracker, release, cleaned_up = tracker_of(leader), threading.Lock(), threading.Event()
+    release.acquire()
+
+    @tracker.job("k")
+    def work() -> None:
+        try:
+            release.acquire(timeout=PATIENCE)
+            while True:
+                threading.Event().wait(0.01)
+        except Stopped:
+            cleaned_up.set()
+            raise
+
+    with tracker:
+        leader.push(1)
+        wait_until_running(leader, 1)
+        leader.stop(1, "enough")
+        wait_for_polls(leader, 20)
+        release.release()
+        result(leader, 1)
+    assert cleaned_up.is_set()
+
+
+def test_blocked_jobs_are_replaced_up_to_the_limit(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._session._LITTLE_TIME", 0.2)
+    leader.limits = {"terminate_grace": "10ms"}
+    tracker, release = tracker_of(leader, slots=1), threading.Semaphore(0)
+    tracker.job("hang")(lambda: release.acquire(timeout=3 * PATIENCE))
+    tracker.job("ping")(lambda: "pong")
+
+    def scenario() -> None:
+        leader.push(1, "hang", run_timeout="10ms")
+        assert result(leader, 1)["action"] == "EXECUTE_FAILED", "a retry would run beside the blocked thread"
+        leader.push(100, "ping")
+        assert result(leader, 100)["result"] == '"pong"'
+        assert tracker.healthy
+        leader.push(2, "hang", run_timeout="10ms")
+
+    async def program() -> None:
+        running = asyncio.create_task(tracker.run_async())
+        await asyncio.to_thread(scenario)
+        with pytest.raises(raftsman.TooManyBlockedJobs, match=r"2 jobs are blocked .*blocked_max = 1"):
+            await asyncio.wait_for(running, PATIENCE)
+
+    try:
+        asyncio.run(program())
+    finally:
+        release.release(2)
+    assert not tracker.healthy
+    assert leader.polls[-1]["leave"]
+
+
+def test_a_blocked_slot_is_free_before_the_cluster_sends_other_work(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._session._GRACES_UNTIL_FAILED", 10**6)
+    leader.limits = {"terminate_grace": "10ms"}
+    tracker, release = tracker_of(leader, slots=1), threading.Semaphore(0)
+    tracker.job("hang")(lambda: release.acquire(timeout=3 * PATIENCE))
+    tracker.job("ping")(lambda: "pong")
+    with tracker:
+        leader.push(1, "hang", run_timeout="10ms")
+        wait_until_running(leader, 1)
+        session = tracker._session
+        leader.wait(lambda: session and session._running["1"].is_blocked)
+        leader.push(2, "ping")
+        assert result(leader, 2)["result"] == '"pong"'
+        release.release()
+
+
+class Unprintable(raftsman.Failed):
+    def __str__(self) -> str:
+        raise RuntimeError("no text")
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize(
+    ("error", "message"),
+    [
+        (Later(after=datetime.datetime(2031, 1, 2)), "is not a duration"),  # type: ignore[arg-type]
+        (Later(after=float("inf")), "inf is not a duration"),
+        (Unprintable(), "invalid Unprintable: RuntimeError: no text"),
+    ],
+    ids=["datetime", "infinite", "unprintable"],
+)
+def test_an_invalid_exception_fails_the_attempt(leader: Leader, error: Exception, message: str, is_async: bool) -> None:
+    def plain() -> None:
+        raise error
+
+    async def awaited() -> None:
+        raise error
+
+    tracker = tracker_of(leader)
+    tracker.job("k")(awaited if is_async else plain)
+    with tracker:
+        leader.push(1)
+        ended = result(leader, 1)
+    assert ended["action"] == "EXECUTE_EXCEPTION"
+    assert message in ended["error"]
+
+
+def test_a_delay_that_the_cluster_rejects_fails_the_attempt(leader: Leader) -> None:
+    def reject_delays(complete: dict[str, Any]) -> Any:
+        if "retry_after" in complete["results"][0]:
+            return 400, refusal("INVALID_ARGUMENT", "retry_after is not a duration")
+        return Leader._complete(leader, complete)
+
+    leader._complete = reject_delays  # type: ignore[method-assign]
+    tracker = tracker_of(leader)
+
+    @tracker.job("k")
+    def work() -> None:
+        raise Later(after="tomorrow")
+
+    with tracker:
+        leader.push(1)
+        assert "retry_after is not a duration" in result(leader, 1)["error"]
+
+
+def test_a_total_that_json_cannot_write_does_not_stop_reporting(leader: Leader) -> None:
+    tracker = tracker_of(leader)
+
+    @tracker.job("k")
+    def work(ctx: JobContext) -> None:
+        ctx.progress(1, decimal.Decimal(3))  # type: ignore[arg-type]
+
+    with tracker:
+        leader.push(1)
+        result(leader, 1)
+    assert leader.progress == [{"execution": "1", "done": 1, "total": 3}]
