@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 CACHE="${RAFTSMAN_JAVA_CACHE:-$HOME/.cache/raftsman/java}"
-sources=(raftsman/src/main/java/io/github/raftsman/*.java conformance/io/github/raftsman/*.java)
+sources=(raftsman/src/main/java/io/github/raftsman/{,internal/}*.java conformance/io/github/raftsman/*.java)
 built="$CACHE/driver-$(cat "${sources[@]}" | sha256sum | cut -c1-16)"
 if [[ ! -d "$built" ]]; then
     mkdir -p "$CACHE"

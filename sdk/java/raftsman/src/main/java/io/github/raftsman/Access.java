@@ -165,6 +165,6 @@ public final class Access {
 
     @Override
     public String toString() {
-        return "Access{" + (addresses == null ? "RAFTSMAN_ADDR" : addresses) + '}';
+        return "Access{" + (addresses == null ? "RAFTSMAN_ADDR" : Secrets.redact(addresses)) + '}';
     }
 }

@@ -48,7 +48,8 @@ final class Address {
             host = host.substring(1, host.length() - 1);
         }
         int port = hasPort ? port(rest.substring(colon + 1)) : PORT_DEFAULT;
-        if (port == 0 || !host.matches("[^:/\\s]+|[0-9a-fA-F:.%]*:[0-9a-zA-Z:.%]*")) {
+        boolean isToken = !Secrets.redact(host).equals(host);
+        if (port == 0 || isToken || !host.matches("[^:/\\s]+|[0-9a-fA-F:.%]*:[0-9a-zA-Z:.%]*")) {
             throw new SettingException(
                     "\"" + text + "\" is no address of a JobTracker; give one such as n1:5870 or https://n1:5870");
         }

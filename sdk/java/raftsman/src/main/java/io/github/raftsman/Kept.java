@@ -1,5 +1,6 @@
 package io.github.raftsman;
 
+import io.github.raftsman.internal.PrivateFiles;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
@@ -10,7 +11,6 @@ import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
-import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.List;
 
@@ -39,8 +39,8 @@ final class Kept implements Closeable {
     static Kept in(Path directory) {
         FileChannel file = null;
         try {
-            Files.createDirectories(directory);
-            file = FileChannel.open(directory.resolve("lock"), StandardOpenOption.CREATE, StandardOpenOption.WRITE);
+            restrict(PrivateFiles.createDirectory(directory));
+            file = PrivateFiles.open(directory.resolve("lock"));
             if (isFree(file)) {
                 return new Kept(directory, file);
             }
@@ -50,6 +50,14 @@ final class Kept implements Closeable {
         }
         throw new SettingException(
                 "another TaskTracker keeps its results in " + directory + "; give each a directory of its own");
+    }
+
+    private static void restrict(Path directory) {
+        try {
+            PrivateFiles.restrict(directory, "{lock,identity,*.half,*" + SUFFIX + "}");
+        } catch (IOException e) {
+            LOG.warn("cannot make " + directory + " private, so other users may be able to read results", e);
+        }
     }
 
     private static boolean isFree(FileChannel file) throws IOException {
@@ -79,7 +87,9 @@ final class Kept implements Closeable {
 
     private void write(Path file, String text) throws IOException {
         Path half = file.resolveSibling(file.getFileName() + ".half");
-        Files.write(half, text.getBytes(StandardCharsets.UTF_8));
+        try (FileChannel output = PrivateFiles.open(half)) {
+            PrivateFiles.write(output, text);
+        }
         Files.move(half, file, StandardCopyOption.ATOMIC_MOVE, StandardCopyOption.REPLACE_EXISTING);
     }
 

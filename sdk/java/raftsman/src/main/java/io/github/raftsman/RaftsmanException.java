@@ -19,7 +19,7 @@ public class RaftsmanException extends RuntimeException {
     private final boolean maybeDone;
 
     RaftsmanException(String reason, String message, boolean retryable, boolean maybeDone, Throwable cause) {
-        super(message, cause);
+        super(Secrets.redact(message), Secrets.redact(cause));
         this.reason = reason;
         this.retryable = retryable;
         this.maybeDone = maybeDone;
