@@ -77,7 +77,12 @@ public final class JobClient implements AutoCloseable {
         Outcome outcome =
                 refusal != null ? Outcome.REFUSED : Json.word(Outcome.class, answer, "outcome", Outcome.UNKNOWN);
         return new SubmittedJob(
-                this, Json.text(answer, "job_id", ""), outcome, Json.number(answer, "revision", 0), refusal);
+                this,
+                Json.text(answer, "job_id", ""),
+                outcome,
+                Json.number(answer, "revision", 0),
+                Boolean.TRUE.equals(answer.get("unchanged")),
+                refusal);
     }
 
     /**

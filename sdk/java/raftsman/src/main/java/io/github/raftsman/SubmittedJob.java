@@ -4,12 +4,20 @@ package io.github.raftsman;
 public final class SubmittedJob extends JobHandle {
     private final Outcome outcome;
     private final long revision;
+    private final boolean isUnchanged;
     private final RaftsmanException refusal;
 
-    SubmittedJob(JobClient client, String jobId, Outcome outcome, long revision, RaftsmanException refusal) {
+    SubmittedJob(
+            JobClient client,
+            String jobId,
+            Outcome outcome,
+            long revision,
+            boolean isUnchanged,
+            RaftsmanException refusal) {
         super(client, "/v1/jobs/" + Ids.inPath(jobId), jobId);
         this.outcome = outcome;
         this.revision = revision;
+        this.isUnchanged = isUnchanged;
         this.refusal = refusal;
     }
 
@@ -29,6 +37,15 @@ public final class SubmittedJob extends JobHandle {
      */
     public long revision() {
         return revision;
+    }
+
+    /**
+     * Whether an identical periodic job existed, so that nothing changed.
+     *
+     * @return false unless the outcome is REPLACED
+     */
+    public boolean isUnchanged() {
+        return isUnchanged;
     }
 
     /**

@@ -57,6 +57,14 @@ class JobClientTest {
     }
 
     @Test
+    void aSubmitReportsAnUnchangedJob() {
+        String replaced = "{\"job_id\":\"1.0\",\"outcome\":\"REPLACED\"";
+        answer("POST /v1/jobs", Answer.ok(replaced + ",\"unchanged\":true}"), Answer.ok(replaced + "}"));
+        assertTrue(client.submit(Job.of("k")).isUnchanged());
+        assertFalse(client.submit(Job.of("k")).isUnchanged());
+    }
+
+    @Test
     void aCallIsRepeatedUnchangedAtTheNextJobTrackerUntilItIsAnswered() throws InterruptedException {
         Answer broken = new Answer(0, "");
         answer(
