@@ -27,6 +27,7 @@ final class Execution implements JobContext, BizLogger {
     private Thread thread;
     private volatile String cancelReason;
     private boolean givesBack;
+    private boolean isAbandoned;
     private long graceIsOver;
     private long done;
     private long total;
@@ -116,6 +117,28 @@ final class Execution implements JobContext, BizLogger {
 
     boolean isOverdue() {
         return timeIsUp != null && Clock.isOver(timeIsUp);
+    }
+
+    /** Discards whatever the job's code returns later. Returns false if that code is not running. */
+    synchronized boolean abandon() {
+        if (thread != null) {
+            isAbandoned = true;
+            lines.end();
+        }
+        return isAbandoned;
+    }
+
+    synchronized boolean isAbandoned() {
+        return isAbandoned;
+    }
+
+    synchronized boolean isInThread() {
+        return thread != null;
+    }
+
+    /** Whether its timeout passed at least this long ago. */
+    boolean isOverdueBy(Duration duration) {
+        return timeIsUp != null && Clock.isOver(timeIsUp + duration.toNanos());
     }
 
     Duration timeout() {

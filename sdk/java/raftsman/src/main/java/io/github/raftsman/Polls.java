@@ -24,6 +24,7 @@ final class Polls {
     private final AtomicLong number = new AtomicLong();
     private volatile long workUntil;
     private volatile boolean isAnswered;
+    private volatile Duration terminateGrace = Duration.ofSeconds(10);
 
     /** What polls are about. */
     interface Hands {
@@ -56,6 +57,11 @@ final class Polls {
     /** Whether a JobTracker has ever answered. */
     boolean isAnswered() {
         return isAnswered;
+    }
+
+    /** The cluster's {@code scheduler.terminate_grace}. */
+    Duration terminateGrace() {
+        return terminateGrace;
     }
 
     /** Whether nobody has answered for so long that others may run what runs here. */
@@ -150,6 +156,9 @@ final class Polls {
             isNew |= hands.begin(job, logBytesMax);
         }
         Duration grace = Json.span(limits, "terminate_grace");
+        if (grace != null) {
+            terminateGrace = grace;
+        }
         for (Map<String, Object> stop : Json.objects(answer, "stop")) {
             Duration own = Json.span(stop, "grace");
             hands.stop(

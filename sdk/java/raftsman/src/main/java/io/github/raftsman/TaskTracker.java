@@ -21,7 +21,7 @@ import java.util.concurrent.ThreadFactory;
 public final class TaskTracker implements AutoCloseable {
     private static final int SLOTS_MAX = 4_096;
 
-    private final Tracking tracking;
+    private volatile Tracking tracking;
 
     private TaskTracker(Builder builder) {
         this.tracking = new Tracking(builder);
@@ -48,9 +48,20 @@ public final class TaskTracker implements AutoCloseable {
     }
 
     /**
+     * Closes it if it is still running, then starts it again with the same settings and identity.
+     *
+     * @return this
+     */
+    public synchronized TaskTracker restart() {
+        tracking.close();
+        tracking = new Tracking(tracking);
+        return start();
+    }
+
+    /**
      * Takes jobs until it has ended.
      *
-     * @throws RaftsmanException if the cluster refuses it for good
+     * @throws RaftsmanException if the cluster refuses it for good, or {@linkplain Builder#blockedMax too many jobs are blocked}
      * @throws InterruptedException if the thread is interrupted; the TaskTracker goes on
      */
     public void run() throws InterruptedException {
@@ -61,13 +72,14 @@ public final class TaskTracker implements AutoCloseable {
     /**
      * Waits until it has ended.
      *
-     * @throws RaftsmanException if the cluster refused it for good
+     * @throws RaftsmanException if the cluster refused it for good, or {@linkplain Builder#blockedMax too many jobs are blocked}
      * @throws InterruptedException if the thread is interrupted; the TaskTracker goes on
      */
     public void join() throws InterruptedException {
-        tracking.join();
-        if (failure() != null) {
-            throw failure();
+        Tracking joined = tracking;
+        joined.join();
+        if (joined.failure() != null) {
+            throw joined.failure();
         }
     }
 
@@ -85,16 +97,16 @@ public final class TaskTracker implements AutoCloseable {
     /**
      * Whether it is in touch with the cluster.
      *
-     * @return false before the first answer, when it is cut off, and when it has ended
+     * @return false before the first answer, when it is cut off, and when it has failed or ended
      */
     public boolean isConnected() {
         return tracking.isConnected();
     }
 
     /**
-     * Why the cluster refused it for good.
+     * Why it failed: the cluster refused it for good, or too many jobs are blocked.
      *
-     * @return null unless it did
+     * @return null unless it failed
      */
     public RaftsmanException failure() {
         return tracking.failure();
@@ -103,7 +115,7 @@ public final class TaskTracker implements AutoCloseable {
     /**
      * How many executions run now.
      *
-     * @return up to its slots
+     * @return up to its slots, plus blocked jobs whose slots were replaced
      */
     public int running() {
         return tracking.running();
@@ -160,6 +172,7 @@ public final class TaskTracker implements AutoCloseable {
         JobRunner otherRunner;
         String identity;
         int slots = 4;
+        Integer blockedMax;
         Path resultsDir;
         LogLevel bizLogLevel = LogLevel.DEBUG;
         Duration drainTimeout = Duration.ofSeconds(25);
@@ -268,6 +281,21 @@ public final class TaskTracker implements AutoCloseable {
          */
         public Builder slots(int slots) {
             this.slots = checked(slots);
+            return this;
+        }
+
+        /**
+         * Limits the jobs that stay blocked after their run timeout. Java cannot kill their threads, so their slots are replaced after about 30
+         * seconds. Beyond this limit the TaskTracker drains and fails with the reason {@code TOO_MANY_BLOCKED_JOBS}.
+         *
+         * @param jobs 0 or more; default: the number of slots
+         * @return this
+         */
+        public Builder blockedMax(int jobs) {
+            if (jobs < 0) {
+                throw new SettingException("blockedMax is " + jobs + "; give 0 or more");
+            }
+            this.blockedMax = jobs;
             return this;
         }
 

@@ -24,6 +24,12 @@ final class Tracking implements Polls.Hands, Execution.Tracking {
     /** How long a cluster that does not answer may hold up the end. */
     private static final Duration LEAVE_PATIENCE = Duration.ofSeconds(3);
 
+    /**
+     * The cluster ends a run as DEAD three grace periods after its timeout. A new leader does not watch earlier timeouts, so the run is also failed
+     * from here.
+     */
+    private static final int GRACES_UNTIL_FAILED = 4;
+
     private static final long IDLE_THREAD_SECONDS = 30;
 
     private final TaskTracker.Builder told;
@@ -38,6 +44,9 @@ final class Tracking implements Polls.Hands, Execution.Tracking {
     private final CountDownLatch answered = new CountDownLatch(1);
     private final Thread hook = new Thread(this::close, "raftsman-shutdown");
 
+    /** Abandoned executions whose threads still run. Only the watching thread uses it. */
+    private final List<Execution> blocked = new ArrayList<>();
+
     private volatile int slots;
     private volatile boolean isDraining;
     /** When what runs is interrupted, since the TaskTracker ends. */
@@ -47,16 +56,24 @@ final class Tracking implements Polls.Hands, Execution.Tracking {
     private boolean isStarted;
     private Subscription leaders;
 
-    Tracking(TaskTracker.Builder told) {
+    /** The successor of one that has ended, with the same identity and slots. */
+    Tracking(Tracking previous) {
+        this(previous.told, previous.identity, previous.slots);
+    }
+
+    Tracking(TaskTracker.Builder builder) {
+        this(builder, builder.identity, builder.slots);
+    }
+
+    private Tracking(TaskTracker.Builder told, String name, int slots) {
         if (told.runners.isEmpty() && told.otherRunner == null) {
             throw new SettingException("the TaskTracker has no runner; give one by runner(\"kind\", job -> ...)");
         }
         this.told = told;
-        this.slots = told.slots;
+        this.slots = slots;
         this.caller = new Caller(told.access, Duration.ZERO);
         this.kept = told.resultsDir == null ? null : Kept.in(told.resultsDir);
-        this.identity =
-                kept != null ? kept.identity(told.identity) : told.identity != null ? told.identity : Ids.ofProcess();
+        this.identity = kept != null ? kept.identity(name) : name != null ? name : Ids.ofProcess();
         this.work = new Work(kept);
         Map<String, Object> who = new LinkedHashMap<>();
         who.put("node_group", told.nodeGroup);
@@ -145,6 +162,7 @@ final class Tracking implements Polls.Hands, Execution.Tracking {
                 for (Execution execution : work.running()) {
                     watch(execution);
                 }
+                watchBlocked();
                 Thread.sleep(20);
             }
         } catch (InterruptedException e) {
@@ -169,6 +187,28 @@ final class Tracking implements Polls.Hands, Execution.Tracking {
                     + "; code that never waits has to ask isCancelled()";
             LOG.warn(execution + ": " + text, null);
             execution.warn(text);
+        }
+    }
+
+    /** Abandons jobs that ignore their timeout, and limits the threads that are lost to them. */
+    private void watchBlocked() {
+        Duration wait = polls.terminateGrace().multipliedBy(GRACES_UNTIL_FAILED).plus(GIVE_BACK_GRACE);
+        blocked.removeIf(execution -> !execution.isInThread());
+        for (Execution execution : work.running()) {
+            if (execution.isOverdueBy(wait) && execution.abandon()) {
+                LOG.error(execution + " did not stop after its run timeout; its thread is abandoned", null);
+                blocked.add(execution);
+                // No retry, because it would run beside the blocked thread.
+                work.end(new Ended(execution, Result.failed("did not stop after its run timeout"), false));
+            }
+        }
+        int blockedMax = told.blockedMax == null ? slots : told.blockedMax;
+        if (blocked.size() > blockedMax && !isDraining && failure == null) {
+            String message = blocked.size() + " jobs are blocked past their run timeout (blockedMax = " + blockedMax
+                    + "); restart the process, and give blocking calls a timeout";
+            failure = new RaftsmanException("TOO_MANY_BLOCKED_JOBS", message, false, false, null);
+            LOG.error("TaskTracker " + identity + " is shutting down", failure);
+            Threads.start(name("close"), this::close);
         }
     }
 
@@ -230,7 +270,7 @@ final class Tracking implements Polls.Hands, Execution.Tracking {
     }
 
     boolean isConnected() {
-        return polls.isAnswered() && !polls.isCutOff() && over.getCount() > 0;
+        return polls.isAnswered() && !polls.isCutOff() && failure == null && over.getCount() > 0;
     }
 
     RaftsmanException failure() {
@@ -289,7 +329,12 @@ final class Tracking implements Polls.Hands, Execution.Tracking {
             return false;
         }
         try {
-            threads.execute(() -> work.end(execution.run()));
+            threads.execute(() -> {
+                Ended ended = execution.run();
+                if (!execution.isAbandoned()) {
+                    work.end(ended);
+                }
+            });
         } catch (RejectedExecutionException | OutOfMemoryError e) {
             LOG.error("there is no thread for " + execution + ", so it is given back", e);
             work.forget(execution);
