@@ -101,12 +101,15 @@ public final class ClusterClient implements AutoCloseable {
         final Response response = new Response();
         /** Whether what failed may have been done all the same: then the whole request has to be repeated as it was. */
         boolean isUnsure;
+        /** Whether the cluster responded with BUSY, which may concern only one node group. */
+        boolean isBusy;
 
         private void add(Job job, RaftsmanException failure) {
             LOGGER.warn("job {} was not submitted: {}", job.getTaskId(), failure.getMessage());
             response.setSuccess(false);
             response.addFailedJob(job);
             isUnsure |= failure.maybeDone();
+            isBusy |= failure.reason().equals("BUSY");
             if (!passes()) {
                 response.setMsg(failure.getMessage());
                 response.setCode(code(failure));

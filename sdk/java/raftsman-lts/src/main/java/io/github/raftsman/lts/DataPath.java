@@ -3,6 +3,7 @@ package io.github.raftsman.lts;
 import com.github.ltsopensource.core.cluster.NodeType;
 import com.github.ltsopensource.core.logger.Logger;
 import com.github.ltsopensource.core.logger.LoggerFactory;
+import io.github.raftsman.internal.PrivateFiles;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
@@ -12,7 +13,6 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.Paths;
-import java.nio.file.StandardOpenOption;
 
 /**
  * Where nodes keep what must survive them: {@code .lts/TYPE/GROUP} below the data path, as in LTS.
@@ -61,7 +61,7 @@ public final class DataPath {
         }
 
         private static Place take(Path directory) throws IOException {
-            Files.createDirectories(directory);
+            restrict(PrivateFiles.createDirectory(directory));
             FileChannel channel = lock(directory.resolve("lock"));
             return channel == null ? null : new Place(directory, channel);
         }
@@ -75,7 +75,9 @@ public final class DataPath {
         public String identity(String own) throws IOException {
             Path file = directory.resolve("identity");
             if (!Files.exists(file)) {
-                Files.write(file, own.getBytes(StandardCharsets.UTF_8));
+                try (FileChannel output = PrivateFiles.open(file)) {
+                    PrivateFiles.write(output, own);
+                }
             }
             return new String(Files.readAllBytes(file), StandardCharsets.UTF_8);
         }
@@ -86,9 +88,18 @@ public final class DataPath {
         }
     }
 
+    /** Makes an existing directory and its files private. */
+    static void restrict(Path directory) {
+        try {
+            PrivateFiles.restrict(directory, "*");
+        } catch (IOException e) {
+            LOGGER.warn("cannot make {} private, so other users may be able to read params and results: {}", directory, e);
+        }
+    }
+
     /** Locks a file until it is closed; null if another node has it. */
     static FileChannel lock(Path file) throws IOException {
-        FileChannel channel = FileChannel.open(file, StandardOpenOption.CREATE, StandardOpenOption.WRITE);
+        FileChannel channel = PrivateFiles.open(file);
         FileLock lock = null;
         try {
             lock = channel.tryLock();

@@ -1,0 +1,155 @@
+package io.github.raftsman.lts;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.github.ltsopensource.core.domain.Job;
+import com.github.ltsopensource.jobclient.RetryJobClient;
+import com.github.ltsopensource.jobclient.domain.Response;
+import com.github.ltsopensource.jobclient.domain.ResponseCode;
+import com.sun.net.httpserver.HttpExchange;
+import com.sun.net.httpserver.HttpServer;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.Scanner;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.DisabledOnOs;
+import org.junit.jupiter.api.condition.OS;
+import org.junit.jupiter.api.io.TempDir;
+
+/** The FailStore of a RetryJobClient, against a JobTracker that is down or has a full node group. */
+@Timeout(60)
+class SavedJobsTest {
+    private final BlockingQueue<String> accepted = new LinkedBlockingQueue<>();
+    private volatile boolean isDown;
+    private volatile boolean isFull = true;
+    private HttpServer server;
+    private RetryJobClient client;
+
+    @TempDir Path directory;
+
+    @BeforeEach
+    void start() throws IOException {
+        server = HttpServer.create(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0), 0);
+        server.createContext("/v1/jobs/batch", this::submit);
+        server.start();
+        client = new RetryJobClient();
+        client.setNodeGroup("shop");
+        client.setRegistryAddress("127.0.0.1:" + server.getAddress().getPort());
+        client.setDataPath(directory.toString());
+        client.start();
+    }
+
+    @AfterEach
+    void stop() {
+        client.stop();
+        server.stop(0);
+    }
+
+    @Test
+    void a_full_group_does_not_delay_new_submits_of_other_groups() throws InterruptedException {
+        Response mixed = client.submitJob(Arrays.asList(job("full", "f1"), job("free", "a")));
+        assertTrue(mixed.isSuccess());
+        assertEquals(ResponseCode.SUBMIT_FAILED_AND_SAVE_FOR_LATER, mixed.getCode());
+        assertNull(client.submitJob(job("free", "b")).getCode());
+        assertAccepted("a", "b");
+        isFull = false;
+        client.submitJob(job("full", "f2"));
+        assertAccepted("f1", "f2");
+    }
+
+    @Test
+    void a_full_group_does_not_delay_saved_submits_of_other_groups() throws InterruptedException {
+        isDown = true;
+        for (Job job : Arrays.asList(job("full", "f1"), job("free", "a"), job("full", "f2"), job("free", "b"))) {
+            assertEquals(ResponseCode.SUBMIT_FAILED_AND_SAVE_FOR_LATER, client.submitJob(job).getCode());
+        }
+        isDown = false;
+        assertAccepted("a", "b");
+        isFull = false;
+        assertAccepted("f1", "f2");
+    }
+
+    @Test
+    @DisabledOnOs(OS.WINDOWS)
+    void only_the_owner_can_read_new_and_existing_files() throws IOException {
+        client.submitJob(job("full", "f1"));
+        client.stop();
+        Path store = directory.resolve(".lts/JOB_CLIENT/shop/raftsman-jobs");
+        List<Path> paths;
+        try (Stream<Path> all = Files.walk(store)) {
+            paths = all.collect(Collectors.toList());
+        }
+        assertPrivate(paths);
+        for (Path path : paths) {
+            Files.setPosixFilePermissions(path, PosixFilePermissions.fromString("rwxr-xr-x"));
+        }
+        client.start();
+        assertPrivate(paths);
+    }
+
+    private static void assertPrivate(List<Path> paths) throws IOException {
+        assertTrue(paths.size() > 1);
+        for (Path path : paths) {
+            assertEquals(Files.isDirectory(path) ? "rwx------" : "rw-------", PosixFilePermissions.toString(Files.getPosixFilePermissions(path)));
+        }
+    }
+
+    private void assertAccepted(String... taskIds) throws InterruptedException {
+        for (String taskId : taskIds) {
+            assertEquals(taskId, accepted.take());
+        }
+    }
+
+    private static Job job(String group, String taskId) {
+        Job job = new Job();
+        job.setTaskTrackerNodeGroup(group);
+        job.setTaskId(taskId);
+        return job;
+    }
+
+    private void submit(HttpExchange exchange) throws IOException {
+        String body = new Scanner(exchange.getRequestBody(), "UTF-8").useDelimiter("\\A").next();
+        List<Map<String, Object>> jobs = JsonText.objects(JsonText.read(body), "jobs");
+        if (isDown) {
+            reject(exchange, 503, "NO_LEADER");
+        } else if (isFull && jobs.stream().anyMatch(job -> "full".equals(JsonText.text(job, "node_group")))) {
+            reject(exchange, 429, "BUSY");
+        } else {
+            jobs.forEach(job -> accepted.add(JsonText.text(job, "task_id")));
+            String result = "{\"job_id\":\"1.0\",\"outcome\":\"ACCEPTED\"}";
+            respond(exchange, 200, "{\"results\":[" + String.join(",", Collections.nCopies(jobs.size(), result)) + "]}");
+        }
+    }
+
+    /** The long Retry-After makes the client give up at once. */
+    private static void reject(HttpExchange exchange, int status, String reason) throws IOException {
+        exchange.getResponseHeaders().add("retry-after", "60");
+        exchange.getResponseHeaders().add("x-raftsman-outcome", "not-applied");
+        respond(exchange, status, "{\"error\":{\"message\":\"no\",\"details\":[{\"reason\":\"" + reason + "\"}]}}");
+    }
+
+    private static void respond(HttpExchange exchange, int status, String json) throws IOException {
+        byte[] bytes = json.getBytes(StandardCharsets.UTF_8);
+        exchange.sendResponseHeaders(status, bytes.length);
+        exchange.getResponseBody().write(bytes);
+        exchange.close();
+    }
+}
