@@ -79,7 +79,7 @@ abstract class NodeFactoryBean<T extends AbstractJobNode<?, ?>, P extends Abstra
         this.masterChangeListeners = masterChangeListeners == null ? new MasterChangeListener[0] : masterChangeListeners;
     }
 
-    /** Files with settings, which then count alone. */
+    /** Files with settings, which replace the settings of the node that were set on this bean. */
     public void setLocations(String... locations) {
         this.locations = locations == null ? new String[0] : locations;
     }

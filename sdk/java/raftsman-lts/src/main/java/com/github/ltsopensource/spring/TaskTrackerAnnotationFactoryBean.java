@@ -16,6 +16,19 @@ public class TaskTrackerAnnotationFactoryBean extends TaskTrackerFactoryBean imp
     private ApplicationContext applicationContext;
     private String shardField;
 
+    /** As in LTS, the runner class and the configs that were set on this bean override those in the files. */
+    @Override
+    TaskTrackerProperties read(String... locations) {
+        TaskTrackerProperties merged = super.read(locations);
+        if (properties.getJobRunnerClass() != null) {
+            merged.setJobRunnerClass(properties.getJobRunnerClass());
+        }
+        if (properties.getConfigs() != null) {
+            merged.getConfigs().putAll(properties.getConfigs());
+        }
+        return merged;
+    }
+
     @Override
     RunnerFactory runners(TaskTrackerProperties properties) {
         Class<?> type = properties.getJobRunnerClass();

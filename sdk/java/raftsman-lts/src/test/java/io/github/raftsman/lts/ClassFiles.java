@@ -7,6 +7,7 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.jar.JarFile;
+import org.objectweb.asm.AnnotationVisitor;
 import org.objectweb.asm.ClassReader;
 import org.objectweb.asm.ClassVisitor;
 import org.objectweb.asm.FieldVisitor;
@@ -24,7 +25,7 @@ final class ClassFiles {
 
     private ClassFiles() {}
 
-    /** A class with its visible members, each as its kind, name and type. */
+    /** A class with its visible members, each as its name and type, and the run-time annotations of the class and its members. */
     static final class Shape extends ClassVisitor {
         final Set<String> members = new TreeSet<>();
         boolean isVisible;
@@ -43,9 +44,49 @@ final class ClassFiles {
         }
 
         @Override
+        public AnnotationVisitor visitAnnotation(String type, boolean isRuntime) {
+            return annotation("", type, isRuntime);
+        }
+
+        private AnnotationVisitor annotation(String member, String type, boolean isRuntime) {
+            if (!isRuntime) {
+                return null;
+            }
+            String name = member + "@" + type.substring(type.lastIndexOf('/') + 1, type.length() - 1);
+            members.add(name);
+            return values(name);
+        }
+
+        /** Adds one entry for each value, so that an annotation here may allow more than the one in LTS. */
+        private AnnotationVisitor values(String prefix) {
+            return new AnnotationVisitor(Opcodes.ASM9) {
+                @Override
+                public void visit(String name, Object value) {
+                    members.add(prefix + (name == null ? "" : " " + name) + "=" + value);
+                }
+
+                @Override
+                public void visitEnum(String name, String type, String value) {
+                    visit(name, value);
+                }
+
+                @Override
+                public AnnotationVisitor visitArray(String name) {
+                    return values(prefix + " " + name);
+                }
+            };
+        }
+
+        @Override
         public MethodVisitor visitMethod(int access, String name, String type, String signature, String[] exceptions) {
             if ((access & VISIBLE) != 0 && (access & Opcodes.ACC_SYNTHETIC) == 0) {
                 members.add(name + type);
+                return new MethodVisitor(Opcodes.ASM9) {
+                    @Override
+                    public AnnotationVisitor visitAnnotation(String annotation, boolean isRuntime) {
+                        return annotation(name + type, annotation, isRuntime);
+                    }
+                };
             }
             return null;
         }
@@ -54,6 +95,12 @@ final class ClassFiles {
         public FieldVisitor visitField(int access, String name, String type, String signature, Object value) {
             if ((access & VISIBLE) != 0 && (access & Opcodes.ACC_SYNTHETIC) == 0) {
                 members.add(name + " " + type + (value == null ? "" : " = " + value));
+                return new FieldVisitor(Opcodes.ASM9) {
+                    @Override
+                    public AnnotationVisitor visitAnnotation(String annotation, boolean isRuntime) {
+                        return annotation(name + " " + type, annotation, isRuntime);
+                    }
+                };
             }
             return null;
         }
@@ -89,7 +136,7 @@ final class ClassFiles {
     private static void inherit(Shape shape, String from, Source source) throws IOException {
         Shape inherited = whole(from, source);
         if (inherited != null) {
-            inherited.members.stream().filter(member -> !member.startsWith("<init>")).forEach(shape.members::add);
+            inherited.members.stream().filter(member -> !member.startsWith("<init>") && !member.startsWith("@")).forEach(shape.members::add);
         }
     }
 

@@ -10,7 +10,7 @@ import java.lang.annotation.Target;
  * A method that executes jobs. It takes a Job, a JobContext, a JobExtInfo, a BizLogger, or several of them, and returns a Result or nothing.
  */
 @Documented
-@Target(ElementType.METHOD)
+@Target({ElementType.METHOD, ElementType.TYPE})
 @Retention(RetentionPolicy.RUNTIME)
 public @interface JobRunnerItem {
     /** The jobs: those whose task id, or parameter that {@link JobDispatcher} looks at, is this. Without it: those for which there is no other. */
