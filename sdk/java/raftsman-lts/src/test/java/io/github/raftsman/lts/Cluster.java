@@ -35,6 +35,13 @@ final class Cluster implements AutoCloseable {
         }
     }
 
+    /** Whether tests can start JobTrackers. A binary that was named explicitly is never skipped, so that a wrong path fails. */
+    static boolean isAvailable() {
+        return !BINARY.equals("raftsman")
+                || java.util.Arrays.stream(System.getenv().getOrDefault("PATH", "").split(File.pathSeparator))
+                        .anyMatch(directory -> new File(directory, BINARY).canExecute());
+    }
+
     /** Starts all nodes, and makes them a cluster. */
     Cluster start() throws IOException {
         try (JobClient client = client()) {

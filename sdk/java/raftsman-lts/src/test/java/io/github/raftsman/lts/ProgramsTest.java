@@ -13,10 +13,12 @@ import java.util.stream.Collectors;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.EnabledIf;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Runs applications that are written for LTS. */
 @Timeout(300)
+@EnabledIf(value = "io.github.raftsman.lts.Cluster#isAvailable", disabledReason = "no server: pass -Draftsman.binary=PATH")
 class ProgramsTest {
     private static final int ORDERS = 200;
 
