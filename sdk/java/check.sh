@@ -21,10 +21,26 @@ done
 RAFTSMAN_ADDR="$(awk '/JobTrackers/ { print $NF }' "$out/cluster")"
 export RAFTSMAN_ADDR
 
-maven -Draftsman.binary="$binary" -Dlts.itself="$lts" install > "$out/log" || {
-    grep -v '^$' "$out/log" | tail -60
-    exit 1
+build() {
+    maven "$@" > "$out/log" || {
+        grep -v '^$' "$out/log" | tail -60
+        exit 1
+    }
 }
+
+# The starter is compiled against Spring Boot 3 and also tested with the jars of Spring Boot 4.
+boot4="$CACHE/boot4"
+pom=raftsman-spring-boot-starter/src/test/boot4/pom.xml
+cmp -s "$pom" "$boot4/pom.xml" || {
+    rm -rf "$boot4"
+    build -f "$pom" org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory="$boot4"
+    cp "$pom" "$boot4/pom.xml"
+}
+
+build -Draftsman.binary="$binary" -Dlts.itself="$lts" -Dtest.cluster="$RAFTSMAN_ADDR" -Dtest.boot4="$boot4" install
+
+# The README's `mvn install` needs no server: the tests that start one are skipped.
+command -v raftsman > /dev/null || build -pl raftsman-lts surefire:test -Dtest=ProgramsTest
 
 # The README's blocks, as its reader copies them.
 block() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/{/^\`\`\`/d;p}" README.md | sed -n "$2"; }

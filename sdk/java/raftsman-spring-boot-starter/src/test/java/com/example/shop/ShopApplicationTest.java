@@ -9,14 +9,19 @@ import java.time.Duration;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.actuate.health.HealthIndicator;
 import org.springframework.boot.test.context.SpringBootTest;
 
-/** An application as its users write it, on a real cluster: that of RAFTSMAN_ADDR. */
-@EnabledIfEnvironmentVariable(named = "RAFTSMAN_ADDR", matches = ".+")
-@SpringBootTest(properties = {"raftsman.tasktracker.node-group=spring", "raftsman.client.node-group=shop"})
+/** An application as its users write it, on a real cluster: that of -Dtest.cluster, never the developer's RAFTSMAN_ADDR. */
+@EnabledIfSystemProperty(named = "test.cluster", matches = ".+")
+@SpringBootTest(
+        properties = {
+            "raftsman.addr=${test.cluster}",
+            "raftsman.tasktracker.node-group=spring",
+            "raftsman.client.node-group=shop"
+        })
 class ShopApplicationTest {
     @Autowired
     private JobClient client;
@@ -36,7 +41,6 @@ class ShopApplicationTest {
     }
 
     @Test
-    @EnabledIfEnvironmentVariable(named = "RAFTSMAN_HEARS", matches = "yes")
     void aHandlerHearsHowAJobEnded() throws InterruptedException {
         client.submit(Job.of("greet").nodeGroup("spring").feedbackTo("shop"));
         assertThat(heard.poll(30, TimeUnit.SECONDS).isSuccess()).isTrue();

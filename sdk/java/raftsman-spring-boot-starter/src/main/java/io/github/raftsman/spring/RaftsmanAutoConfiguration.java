@@ -51,6 +51,9 @@ public class RaftsmanAutoConfiguration {
         if (!told.enabled() || !RunnerBeans.in(beans).addTo(builder)) {
             return null;
         }
+        if (told.blockedMax() != null) {
+            builder.blockedMax(told.blockedMax());
+        }
         // Spring ends it, before what its jobs work with.
         builder.stopsWithProcess(false)
                 .identity(told.identity())
@@ -92,6 +95,17 @@ public class RaftsmanAutoConfiguration {
         @ConditionalOnMissingBean(name = "raftsmanHealthIndicator")
         RaftsmanHealthIndicator raftsmanHealthIndicator(ObjectProvider<TaskTracker> tracker) {
             return new RaftsmanHealthIndicator(tracker.getIfAvailable());
+        }
+    }
+
+    /** The same for Spring Boot 4. */
+    @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(name = Boot4HealthIndicator.INTERFACE)
+    static class Boot4Health {
+        @Bean
+        @ConditionalOnMissingBean(name = "raftsmanHealthIndicator")
+        Boot4HealthIndicator raftsmanHealthIndicator(ObjectProvider<TaskTracker> tracker) {
+            return new Boot4HealthIndicator(tracker.getIfAvailable());
         }
     }
 }

@@ -4,7 +4,7 @@ import io.github.raftsman.TaskTracker;
 import org.springframework.boot.actuate.health.AbstractHealthIndicator;
 import org.springframework.boot.actuate.health.Health;
 
-/** Up while the TaskTracker is in touch with the cluster. */
+/** The health indicator for Spring Boot 3. */
 final class RaftsmanHealthIndicator extends AbstractHealthIndicator {
     private final TaskTracker tracker;
 
@@ -14,16 +14,7 @@ final class RaftsmanHealthIndicator extends AbstractHealthIndicator {
 
     @Override
     protected void doHealthCheck(Health.Builder health) {
-        if (tracker == null) {
-            health.unknown().withDetail("tasktracker", "the application executes no jobs");
-            return;
-        }
-        health.status(tracker.isConnected() ? "UP" : "DOWN");
-        health.withDetail("tasktracker", tracker.identity())
-                .withDetail("nodeGroup", tracker.nodeGroup())
-                .withDetail("running", tracker.running());
-        if (tracker.failure() != null) {
-            health.withException(tracker.failure());
-        }
+        HealthReport report = HealthReport.of(tracker);
+        health.status(report.status()).withDetails(report.details());
     }
 }

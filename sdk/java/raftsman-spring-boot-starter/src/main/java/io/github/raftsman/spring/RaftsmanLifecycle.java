@@ -2,18 +2,32 @@ package io.github.raftsman.spring;
 
 import io.github.raftsman.FeedbackHandler;
 import io.github.raftsman.JobClient;
+import io.github.raftsman.RaftsmanException;
 import io.github.raftsman.Subscription;
 import io.github.raftsman.TaskTracker;
+import org.springframework.beans.factory.DisposableBean;
+import org.springframework.context.EnvironmentAware;
 import org.springframework.context.SmartLifecycle;
+import org.springframework.core.env.Environment;
 
-/** Takes jobs and feedback from the moment in which the application is ready until it ends. What runs then may end first. */
-public final class RaftsmanLifecycle implements SmartLifecycle {
+/**
+ * Takes jobs and feedback while the context is running, including after a restart. Running jobs finish before it stops.
+ *
+ * <p>The SDK's threads are daemons, so one more thread keeps the JVM alive until the context closes or the TaskTracker ends by itself.
+ */
+public final class RaftsmanLifecycle implements SmartLifecycle, DisposableBean, EnvironmentAware {
+    private static final long STARTER_CHECK_MS = 100;
+
     private final String nodeGroup;
     private final TaskTracker tracker;
     private final JobClient client;
     private final FeedbackHandler handler;
+    private Environment environment;
     private Subscription feedback;
     private volatile boolean isRunning;
+    private boolean isDestroyed;
+    private boolean isKeptAlive;
+    private int starts;
 
     RaftsmanLifecycle(String nodeGroup, TaskTracker tracker, JobClient client, FeedbackHandler handler) {
         this.nodeGroup = nodeGroup;
@@ -23,10 +37,23 @@ public final class RaftsmanLifecycle implements SmartLifecycle {
     }
 
     @Override
-    public void start() {
+    public void setEnvironment(Environment environment) {
+        this.environment = environment;
+    }
+
+    @Override
+    public synchronized void start() {
+        if (isRunning) {
+            return;
+        }
         isRunning = true;
         if (tracker != null) {
-            tracker.start();
+            if (starts++ == 0) {
+                tracker.start();
+            } else {
+                tracker.restart();
+            }
+            keepAlive();
         }
         if (handler != null && client != null && nodeGroup != null) {
             feedback = client.listen(nodeGroup, handler);
@@ -34,9 +61,10 @@ public final class RaftsmanLifecycle implements SmartLifecycle {
     }
 
     @Override
-    public void stop() {
+    public synchronized void stop() {
         if (feedback != null) {
             feedback.close();
+            feedback = null;
         }
         if (tracker != null) {
             tracker.close();
@@ -47,5 +75,68 @@ public final class RaftsmanLifecycle implements SmartLifecycle {
     @Override
     public boolean isRunning() {
         return isRunning;
+    }
+
+    @Override
+    public synchronized void destroy() {
+        isDestroyed = true;
+        notifyAll();
+    }
+
+    private void keepAlive() {
+        notifyAll();
+        if (!isKeptAlive) {
+            isKeptAlive = true;
+            Thread starter = Thread.currentThread();
+            Thread thread = new Thread(() -> watch(starter), "raftsman-keep-alive");
+            thread.setDaemon(false);
+            thread.start();
+        }
+    }
+
+    private void watch(Thread starter) {
+        try {
+            int start;
+            do {
+                start = currentStart();
+                try {
+                    tracker.join();
+                } catch (RaftsmanException alreadyLogged) {
+                    exitIfOnlyAWorker(starter);
+                }
+            } while (awaitRestart(start));
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private synchronized int currentStart() {
+        return starts;
+    }
+
+    /** Waits while the context is stopped. Returns false if it was closed, or if the TaskTracker ended by itself. */
+    private synchronized boolean awaitRestart(int start) throws InterruptedException {
+        while (!isRunning && !isDestroyed) {
+            wait();
+        }
+        isKeptAlive = !isDestroyed && starts != start;
+        return isKeptAlive;
+    }
+
+    /**
+     * Exits with status 1, so that a supervisor restarts the process. A web server, or a main method that has not returned (a test, for
+     * example), keeps running and reports DOWN instead.
+     */
+    private void exitIfOnlyAWorker(Thread starter) throws InterruptedException {
+        if (environment.containsProperty("local.server.port")
+                || !starter.getName().equals("main")) {
+            return;
+        }
+        while (starter.isAlive() && isRunning) {
+            starter.join(STARTER_CHECK_MS);
+        }
+        if (isRunning && tracker.failure() != null) {
+            System.exit(1);
+        }
     }
 }

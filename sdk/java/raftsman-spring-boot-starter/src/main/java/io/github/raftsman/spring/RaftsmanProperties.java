@@ -5,6 +5,7 @@ import io.github.raftsman.LogLevel;
 import java.nio.file.Path;
 import java.time.Duration;
 import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.bind.ConstructorBinding;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 
 /**
@@ -52,6 +53,7 @@ public record RaftsmanProperties(
      * @param resultsDir where results outlive the process until the cluster has them
      * @param drainTimeout how long what runs may take to end when the application ends
      * @param bizLogLevel which lines go into the job log
+     * @param blockedMax how many jobs may stay blocked after their run timeout before the TaskTracker fails; default: slots
      */
     public record Tasktracker(
             @DefaultValue("true") boolean enabled,
@@ -60,7 +62,30 @@ public record RaftsmanProperties(
             @DefaultValue("4") int slots,
             Path resultsDir,
             @DefaultValue("25s") Duration drainTimeout,
-            @DefaultValue("debug") LogLevel bizLogLevel) {}
+            @DefaultValue("debug") LogLevel bizLogLevel,
+            Integer blockedMax) {
+        /** Binds the properties. */
+        @ConstructorBinding
+        public Tasktracker {}
+
+        /** With the default for {@code blockedMax}. */
+        public Tasktracker(
+                boolean enabled,
+                String nodeGroup,
+                String identity,
+                int slots,
+                Path resultsDir,
+                Duration drainTimeout,
+                LogLevel bizLogLevel) {
+            this(enabled, nodeGroup, identity, slots, resultsDir, drainTimeout, bizLogLevel, null);
+        }
+    }
+
+    /** Omits the token, and the files in case one of them is a misplaced token. */
+    @Override
+    public String toString() {
+        return "RaftsmanProperties[access=" + access() + ", client=" + client + ", tasktracker=" + tasktracker + "]";
+    }
 
     Access access() {
         Access access = Access.fromEnvironment();
