@@ -7,6 +7,7 @@ use std::hash::{Hash, Hasher};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::extension::JobExtension;
 use super::names::ANY_BYTES;
 use super::{
     ContentType, FieldError, Kind, Millis, MisfirePolicy, NodeGroup, RetryPolicy, Schedule, SecretParams,
@@ -105,6 +106,8 @@ pub struct JobSpec {
     /// The name of the token that brought this; empty where nobody was asked.
     #[serde(skip)]
     pub submitted_by: String,
+    #[serde(skip)]
+    pub extension: JobExtension,
 }
 
 /// As it was derived, and what feature level 4 added only where it is used: releases compare their digests.
@@ -118,6 +121,7 @@ impl Hash for JobSpec {
         if self.has_grown() {
             (&self.secret_params, &self.submitted_by).hash(state);
         }
+        self.extension.hash(state);
     }
 }
 
@@ -145,6 +149,7 @@ impl JobSpec {
             trace: None,
             secret_params: SecretParams::default(),
             submitted_by: String::new(),
+            extension: JobExtension::default(),
         }
     }
 

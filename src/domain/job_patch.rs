@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::extension::PatchExtension;
 use super::{
     Backoff, ContentType, DstRule, FieldError, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup, Schedule,
     SecretParams, Timestamp,
@@ -37,6 +38,8 @@ pub struct JobPatch {
     /// All of them. Stored beside the other fields, from feature level 4 on.
     #[serde(skip)]
     pub secret_params: Option<SecretParams>,
+    #[serde(skip)]
+    pub extension: PatchExtension,
 }
 
 /// Changes a schedule within its type. The order of the variants is stored: append only.

@@ -8,6 +8,7 @@ mod action;
 mod actor;
 mod alarm;
 mod biz_log;
+pub mod extension;
 mod field_error;
 mod ids;
 mod job;

@@ -7,7 +7,6 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::JobTracker;
-use super::node::lane_of;
 use crate::domain::{Actor, Who};
 use crate::machine::audit::{Note, NoteOf};
 use crate::machine::{Command, Machine, level};
@@ -58,7 +57,7 @@ pub fn in_the_same_name<Act: Future>(act: Act) -> impl Future<Output = Act::Outp
 
 /// Who wants this command, if the audit asks for that.
 pub(super) fn actor_of(command: &Command) -> Option<Actor> {
-    if command.is_somebodys() { Asking::now().map(Asking::actor) } else { None }
+    if command.is_auditable() { Asking::now().map(Asking::actor) } else { None }
 }
 
 impl JobTracker {
@@ -68,7 +67,7 @@ impl JobTracker {
             return;
         }
         let note = Command::Note(Note { what, node: node.into(), detail: detail.into() });
-        if let Err(error) = self.command(lane_of(&note), note, NOTED_WITHIN).await {
+        if let Err(error) = self.command(note.lane(), note, NOTED_WITHIN).await {
             tracing::error!(what = what.words(), %error, "the audit misses an act");
         }
     }

@@ -424,14 +424,6 @@ pub struct SetLimits {
     pub instead_of: Option<Box<Limits>>,
 }
 
-impl SetLimits {
-    /// Whether the first release can say it.
-    pub fn is_as_released(&self) -> bool {
-        self.limits.added().is_none()
-            && self.instead_of.as_ref().is_none_or(|limits| limits.added().is_none())
-    }
-}
-
 /// Switches on what hangs on a feature level: [`super::level`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaiseLevel {
@@ -451,7 +443,7 @@ pub struct Once {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct By {
     pub actor: Actor,
-    /// One that [`Command::is_somebodys`].
+    /// One that [`Command::is_auditable`].
     pub act: Box<Command>,
 }
 

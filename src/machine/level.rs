@@ -12,11 +12,7 @@
 //! | 4 | the release with an audit | `By`: who wanted an act is in the log, and `Note` what no other command does; the limits of the audit; who submitted a job, and its secret params; alarms that the first release does not know |
 //! | 5 | the release that forgets in ranges | `Expire` takes jobs away together that lie side by side |
 //! | 6 | the release whose leader looks for what is old | `Forget`: replicas do not read the jobs that they forget |
-
-use super::Command;
-use super::command::Update;
-use super::token::SetToken;
-use crate::domain::AlarmRule;
+//! | 7 | the release with extension blocks | Extension blocks in commands and rows |
 
 /// The level of a cluster that the first release made, and where every log begins.
 pub const FIRST: u32 = 1;
@@ -30,96 +26,7 @@ pub const AUDIT: u32 = 4;
 pub const TOGETHER: u32 = 5;
 /// `Command::Forget` may be in the log.
 pub const FORGET: u32 = 6;
+/// Commands and rows may carry extension blocks.
+pub const EXTENSIONS: u32 = 7;
 /// The highest that this release knows.
-pub const NEWEST: u32 = 6;
-
-impl Command {
-    /// From which level on it may be in the log.
-    pub fn level(&self) -> u32 {
-        match self {
-            Command::Submit(submit) if submit.jobs.iter().any(|job| job.has_grown()) => AUDIT,
-            Command::Update(Update { patch: Some(patch), .. }) if patch.secret_params.is_some() => AUDIT,
-            Command::SilenceAlarm(silence) if silence.rule > AlarmRule::FeedbackBacklog => AUDIT,
-            Command::ClientOpen(_)
-            | Command::Submit(_)
-            | Command::Cancel(_)
-            | Command::Terminate(_)
-            | Command::Retry(_)
-            | Command::Suspend(_)
-            | Command::Resume(_)
-            | Command::Trigger(_)
-            | Command::Delete(_)
-            | Command::Update(_)
-            | Command::TrackerOnline(_)
-            | Command::TrackerOffline(_)
-            | Command::Dispatch(_)
-            | Command::Return(_)
-            | Command::Complete(_)
-            | Command::Reclaim(_)
-            | Command::Plan(_)
-            | Command::Tick
-            | Command::BizLog(_)
-            | Command::Expire
-            | Command::FeedbackHeard(_)
-            | Command::FeedbackFailed(_)
-            | Command::FeedbackRetry(_)
-            | Command::FeedbackDrop(_)
-            | Command::DeleteGroup(_)
-            | Command::PauseQueue(_)
-            | Command::ResumeQueue(_)
-            | Command::Drain(_)
-            | Command::Undrain(_)
-            | Command::SetSlots(_)
-            | Command::Stats(_)
-            | Command::SetAlarms(_)
-            | Command::AlarmsTold(_)
-            | Command::SilenceAlarm(_) => FIRST,
-            Command::SetLimits(set) if set.is_as_released() => FIRST,
-            Command::SetLimits(_) | Command::Note(_) => AUDIT,
-            // It brings the level itself: whoever cannot read it must not go on.
-            Command::RaiseLevel(_) => FIRST,
-            Command::Once(once) => once.act.level().max(ONCE),
-            Command::SetToken(_) => TOKENS,
-            Command::Forget(_) => FORGET,
-            Command::By(by) => by.act.level().max(AUDIT),
-        }
-    }
-
-    /// Whether it is an act without a key of its own, so that [`Command::Once`] can carry it.
-    pub const fn takes_once(&self) -> bool {
-        matches!(
-            self,
-            Command::SetLimits(_)
-                | Command::FeedbackRetry(_)
-                | Command::FeedbackDrop(_)
-                | Command::DeleteGroup(_)
-                | Command::PauseQueue(_)
-                | Command::ResumeQueue(_)
-                | Command::Drain(_)
-                | Command::Undrain(_)
-                | Command::SetSlots(_)
-                | Command::SilenceAlarm(_)
-                | Command::SetToken(_)
-        )
-    }
-
-    /// Whether people and programs ask for it as an act on what is there, so that [`Command::By`] can carry it. Submits are
-    /// none: there are too many of them.
-    pub fn is_somebodys(&self) -> bool {
-        match self {
-            Command::Cancel(_)
-            | Command::Terminate(_)
-            | Command::Retry(_)
-            | Command::Suspend(_)
-            | Command::Resume(_)
-            | Command::Trigger(_)
-            | Command::Delete(_)
-            | Command::Update(_)
-            | Command::Note(_) => true,
-            // Nodes look for a higher level before they apply it, and find it alone.
-            Command::RaiseLevel(_) | Command::SetToken(SetToken::Used(_)) | Command::By(_) => false,
-            Command::Once(once) => once.act.is_somebodys(),
-            act => act.takes_once(),
-        }
-    }
-}
+pub const NEWEST: u32 = 7;

@@ -4,7 +4,9 @@ use std::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
+use super::extension::LimitsExtension;
 use super::level;
+use crate::domain::extension::Extension;
 use crate::domain::{FieldError, Millis};
 
 /// Due runs that ripen in one entry; 100,000 due in one second take 25 entries.
@@ -111,6 +113,8 @@ pub struct Limits {
     /// With so many runs that wait, a node group gets no more jobs; 0 is any number.
     #[serde(skip)]
     pub group_waiting_max: u64,
+    #[serde(skip)]
+    pub extension: LimitsExtension,
 }
 
 /// An auditor comes once a year.
@@ -147,6 +151,7 @@ impl Default for Limits {
             group_submits_max: 0,
             token_submits_max: 0,
             group_waiting_max: 0,
+            extension: LimitsExtension::default(),
         }
     }
 }
@@ -407,7 +412,7 @@ impl Limits {
 
     /// The lowest feature level that has them.
     pub fn level(&self) -> u32 {
-        if self.added().is_some() { level::AUDIT } else { level::FIRST }
+        self.extension.level().max(if self.added().is_some() { level::AUDIT } else { level::FIRST })
     }
 }
 
@@ -422,6 +427,7 @@ impl Hash for Limits {
         if let Some(added) = self.added() {
             added.hash(state);
         }
+        self.extension.hash(state);
     }
 }
 
@@ -431,7 +437,10 @@ mod tests {
 
     #[test]
     fn every_limit_has_a_name_and_reads_back() {
-        let shown = format!("{:?}", Limits::default());
+        // An extension shows only the fields that differ from their defaults.
+        let mut changed = Limits::default();
+        FIELDS.iter().for_each(|field| field.set(&mut changed, 999));
+        let shown = format!("{changed:?}").replace("extension: ", "");
         for (place, field) in FIELDS.iter().enumerate() {
             assert!(shown.contains(&format!("{}: ", field.name)), "{} is none of {shown}", field.name);
             let mut limits = Limits::default();

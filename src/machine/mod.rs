@@ -16,10 +16,12 @@ mod check;
 mod cleared;
 pub mod codec;
 pub mod command;
+pub mod command_table;
 mod dense_set;
 mod depth;
 mod digest;
 mod effect;
+pub mod extension;
 mod feed;
 mod finished;
 #[cfg(any(test, feature = "fuzzing"))]

@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::alarm::{AlarmRow, SilenceRow};
 use super::audit::{AuditRow, AuditSpan};
 use super::command::{Fingerprint, OfflineReason, ReclaimReason, RequestKey};
+use super::extension::{LedgerExtension, LiveExtension, MetaExtension};
 use super::limits::{AddedLimits, Limits};
 use super::reply::{ActAnswer, CancelAnswer, Refusal, SubmitAnswer, UpdateAnswer};
 use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
@@ -176,6 +177,8 @@ pub struct LiveRun {
     pub log_bytes: u32,
     /// The job log's line that says how many lines of the current execution were dropped, and how many.
     pub log_dropped: Option<(Position, u64)>,
+    #[serde(skip)]
+    pub extension: LiveExtension,
 }
 
 impl LiveRun {
@@ -315,6 +318,8 @@ pub struct LedgerRow {
     pub result: Bytes,
     /// Why it did not succeed.
     pub error: String,
+    #[serde(skip)]
+    pub extension: LedgerExtension,
 }
 
 /// The one fate of an instant.
@@ -631,6 +636,8 @@ pub struct MetaRow {
     /// Which records of the audit are kept. From feature level 4 on, as [`MetaRow::added`] tells.
     #[serde(skip)]
     pub audit: AuditSpan,
+    #[serde(skip)]
+    pub extension: MetaExtension,
 }
 
 impl Default for MetaRow {
@@ -647,6 +654,7 @@ impl Default for MetaRow {
             job_log_bytes: 0,
             stats_rows: 0,
             audit: AuditSpan::default(),
+            extension: MetaExtension::default(),
         }
     }
 }
@@ -676,6 +684,7 @@ impl Hash for MetaRow {
         if self.audit != AuditSpan::default() {
             self.audit.hash(state);
         }
+        self.extension.hash(state);
     }
 }
 

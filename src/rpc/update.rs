@@ -10,6 +10,7 @@ use tonic::Status;
 use super::edge::{at_level, command, committed, job_ref, linearize, mismatch, request_key, storage, wrong};
 use super::job_service::{check_cron, failed, reason, resolve, spell};
 use super::views;
+use crate::domain::extension::PatchExtension;
 use crate::domain::{FieldError, JobId, JobPatch, JobSpec, JobType, Schedule, SchedulePatch, Timestamp};
 use crate::jobtracker::{Committed, JobTracker};
 use crate::machine::command::{RequestKey, Update};
@@ -286,6 +287,7 @@ fn named_of(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
         misfire_after: has("misfire_after").then_some(spec.misfire_after),
         need_feedback: has("need_feedback").then_some(spec.need_feedback),
         submit_node_group: has("submit_node_group").then(|| spec.submit_node_group.clone()),
+        extension: PatchExtension::default(),
     }
 }
 

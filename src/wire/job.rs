@@ -5,6 +5,7 @@
 
 use super::words::{octet_stream, read_enum};
 use super::{duration, pb, read_duration, read_timestamp, timestamp};
+use crate::domain::extension::JobExtension;
 use crate::domain::{
     Backoff, ContentType, CronSchedule, DstRule, FieldError, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup,
     OnConflict, PRIORITY_DEFAULT, RepeatSchedule, RetryPolicy, Schedule, SecretParams, TaskId, Timestamp,
@@ -39,6 +40,7 @@ pub fn parse_job(job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<Fi
         params: job.params,
         secret_params: SecretParams::new(job.secret_params),
         submitted_by: String::new(),
+        extension: JobExtension::default(),
         priority: job.priority.unwrap_or(PRIORITY_DEFAULT),
         schedule: schedule(job.schedule, received_at, &mut wrong),
         retry: job.retry.map(|retry| retry_policy(retry, &mut wrong)).unwrap_or_default(),

@@ -12,19 +12,10 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::domain::NodeGroup;
+pub use crate::machine::command_table::Lane;
 
 /// Places at which the requests of node groups are counted.
 const SHARES: usize = 256;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lane {
-    /// Completions, hellos, plans, reclaims: what drains or keeps time.
-    Drain,
-    /// What clients ask for.
-    Request,
-    /// What may wait, and may be lost first.
-    Log,
-}
 
 /// How many bytes may wait in each lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

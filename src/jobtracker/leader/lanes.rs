@@ -11,6 +11,7 @@ use super::turns::Turns;
 use crate::domain::{JobSpec, NodeGroup};
 use crate::jobtracker::session::{ExecutionResult, FromTracker};
 use crate::machine::Command;
+use crate::machine::codec::encoded_len;
 
 /// Commands in one entry.
 const ENTRY_COMMANDS_MAX: usize = 4096;
@@ -18,6 +19,8 @@ const ENTRY_COMMANDS_MAX: usize = 4096;
 const ENTRY_BYTES_MAX: usize = 1 << 20;
 /// What a command weighs beside its payloads, roughly.
 const COMMAND_BYTES: usize = 128;
+/// The allowance for one job, result or log line beyond its encoded size.
+const ITEM_BYTES: usize = 64;
 
 /// What a message of a session weighs until what it asks for is applied, and in which lane.
 pub fn weight_of(message: &FromTracker) -> (Lane, usize) {
@@ -39,72 +42,16 @@ pub fn weight_of(message: &FromTracker) -> (Lane, usize) {
     }
 }
 
-/// What a command weighs in the log, roughly.
+/// The bytes that a command counts for in admission and in an entry: its encoded size, plus an allowance for each job, result
+/// and log line, which take more memory and time than their few bytes suggest.
 pub fn weight(command: &Command) -> usize {
-    let variable = match command {
-        Command::Submit(submit) => {
-            submit.jobs.iter().map(|job| COMMAND_BYTES + job.payload.len() + 32 * job.params.len()).sum()
-        }
-        Command::Complete(complete) => complete
-            .results
-            .iter()
-            .map(|r| COMMAND_BYTES + r.outcome.result.len() + r.outcome.error.len())
-            .sum(),
-        Command::BizLog(log) => {
-            log.lines.iter().flat_map(|l| &l.lines).map(|line| 32 + line.text.len()).sum()
-        }
-        Command::Plan(plan) => plan.jobs.iter().map(|job| 64 + 8 * job.instants.len()).sum(),
-        Command::SetAlarms(set) => COMMAND_BYTES * set.changes.len(),
-        Command::TrackerOnline(online) => 8 * online.holds.len(),
-        Command::Update(update) => update.patch.as_ref().map_or(0, |patch| {
-            patch.payload.as_ref().map_or(0, |payload| payload.len())
-                + patch.params.as_ref().map_or(0, |params| 32 * params.len())
-        }),
-        Command::Once(once) => weight(&once.act),
-        Command::By(by) => weight(&by.act) + by.actor.bytes(),
-        Command::PauseQueue(pause) => pause.by.len() + pause.reason.len(),
-        Command::Drain(drain) => drain.by.len() + drain.reason.len(),
-        Command::Stats(told) => {
-            COMMAND_BYTES * (told.groups.len() + told.trackers.len() + told.jobtrackers.len())
-        }
-        Command::ClientOpen(_)
-        | Command::Cancel(_)
-        | Command::Terminate(_)
-        | Command::Retry(_)
-        | Command::Suspend(_)
-        | Command::Resume(_)
-        | Command::Trigger(_)
-        | Command::Delete(_)
-        | Command::TrackerOffline(_)
-        | Command::Dispatch(_)
-        | Command::Return(_)
-        | Command::Reclaim(_)
-        | Command::Tick
-        | Command::Expire
-        | Command::AlarmsTold(_)
-        | Command::SilenceAlarm(_)
-        | Command::RaiseLevel(_)
-        | Command::SetToken(_)
-        | Command::Note(_)
-        | Command::DeleteGroup(_)
-        | Command::SetLimits(_)
-        | Command::ResumeQueue(_)
-        | Command::Undrain(_)
-        | Command::SetSlots(_)
-        | Command::FeedbackRetry(_)
-        | Command::FeedbackDrop(_) => 0,
-        Command::Forget(found) => {
-            let ends = found.tasks.iter().flat_map(|free| &free.ranges).flat_map(|(from, to)| [from, to]);
-            let tasks = ends.chain(found.tasks.iter().flat_map(|free| &free.alone));
-            32 * (found.runs.len() + found.jobs.len())
-                + tasks.map(|task| 2 + task.as_str().len()).sum::<usize>()
-        }
-        Command::FeedbackHeard(heard) => 16 * heard.runs.len(),
-        Command::FeedbackFailed(failed) => {
-            failed.failures.iter().map(|failure| 24 + failure.error.len()).sum()
-        }
+    let items = match command {
+        Command::Submit(submit) => submit.jobs.len(),
+        Command::Complete(complete) => complete.results.len(),
+        Command::BizLog(log) => log.lines.iter().map(|of| of.lines.len()).sum(),
+        _ => 0,
     };
-    COMMAND_BYTES + variable
+    COMMAND_BYTES + encoded_len(command) + ITEM_BYTES * items
 }
 
 /// Commands that wait for an entry, each with whoever wants to know what became of it.

@@ -91,7 +91,7 @@ impl JobTracker {
         command: Command,
         within: Duration,
     ) -> Result<Committed, CommandError> {
-        self.carry(Proposal::of(lane_of(&command), request, command), within).await
+        self.carry(Proposal::of(command.lane(), request, command), within).await
     }
 
     async fn carry(&self, proposal: Proposal, within: Duration) -> Result<Committed, CommandError> {
@@ -185,7 +185,7 @@ impl ForwardTarget for JobTracker {
             let Some(leader) = tracker.leader() else {
                 return Err(not_applied(NotApplied::Elsewhere, &CommandError::NoLeader));
             };
-            let proposal = Proposal { lane: lane_of(&command), request, actor, command };
+            let proposal = Proposal { lane: command.lane(), request, actor, command };
             match tracker.propose_once(&leader, proposal, deadline).await {
                 Ok(committed) => {
                     let (index, term) = (committed.index, committed.term);
@@ -219,48 +219,7 @@ fn not_applied(cause: NotApplied, error: &CommandError) -> ForwardError {
     ForwardError::NotApplied { cause, reason: error.to_string() }
 }
 
-/// What clients ask for goes behind what drains the system.
+/// The same as [`Command::lane`].
 pub fn lane_of(command: &Command) -> Lane {
-    match command {
-        Command::ClientOpen(_)
-        | Command::Submit(_)
-        | Command::Cancel(_)
-        | Command::Terminate(_)
-        | Command::Retry(_)
-        | Command::Suspend(_)
-        | Command::Resume(_)
-        | Command::Trigger(_)
-        | Command::Delete(_)
-        | Command::Update(_)
-        | Command::PauseQueue(_)
-        | Command::ResumeQueue(_)
-        | Command::Drain(_)
-        | Command::Undrain(_)
-        | Command::SetSlots(_)
-        | Command::SilenceAlarm(_)
-        | Command::RaiseLevel(_)
-        | Command::SetToken(_)
-        | Command::Once(_)
-        | Command::By(_)
-        | Command::Note(_)
-        | Command::DeleteGroup(_)
-        | Command::SetLimits(_)
-        | Command::FeedbackRetry(_)
-        | Command::FeedbackDrop(_) => Lane::Request,
-        Command::BizLog(_) | Command::Stats(_) => Lane::Log,
-        Command::TrackerOnline(_)
-        | Command::TrackerOffline(_)
-        | Command::Dispatch(_)
-        | Command::Return(_)
-        | Command::Complete(_)
-        | Command::Reclaim(_)
-        | Command::Plan(_)
-        | Command::Tick
-        | Command::Expire
-        | Command::Forget(_)
-        | Command::SetAlarms(_)
-        | Command::AlarmsTold(_)
-        | Command::FeedbackHeard(_)
-        | Command::FeedbackFailed(_) => Lane::Drain,
-    }
+    command.lane()
 }

@@ -8,6 +8,7 @@ use crate::domain::{Action, JobId, RunId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::effect::Effect;
+use crate::machine::extension::LedgerExtension;
 use crate::machine::key::Key;
 use crate::machine::row::{Fate, GroupRow, JobRow, LedgerRow, LiveRun, PeriodicRow, Rhythm, Row, SkipReason};
 use crate::planted::{self, Bug};
@@ -51,6 +52,7 @@ pub(in crate::machine) fn run(
         attempts: live.attempts,
         result: end.result,
         error: end.error,
+        extension: LedgerExtension::default(),
     };
     if let Some(client_group) = &live.feedback_to {
         feedback::write(change, client_group, run, &ledger)?;

@@ -13,6 +13,7 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::SkippedRange;
 use crate::machine::effect::Effect;
+use crate::machine::extension::LedgerExtension;
 use crate::machine::limits::LIVE_RUNS_MAX;
 use crate::machine::row::{Fate, JobRow, LedgerRow, LiveState, PeriodicRow, Rhythm, SkipReason};
 use crate::planted::{self, Bug};
@@ -97,6 +98,7 @@ pub(in crate::machine) fn skip(
         attempts: Vec::new(),
         result: bytes::Bytes::new(),
         error: String::new(),
+        extension: LedgerExtension::default(),
     };
     change.count(&spec.node_group, |group| group.kept += 1)?;
     change.put_finished(&spec.node_group, run)?;

@@ -6,6 +6,7 @@ use crate::domain::{CronSchedule, JobId, JobSpec, JobType, RepeatSchedule, RunId
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::effect::Effect;
+use crate::machine::extension::LiveExtension;
 use crate::machine::queue::hold;
 use crate::machine::row::{LiveRun, LiveState, PeriodicRow, Rhythm};
 use crate::planted::{self, Bug};
@@ -121,5 +122,6 @@ pub(in crate::machine) fn live_run(
         log_lines: 0,
         log_bytes: 0,
         log_dropped: None,
+        extension: LiveExtension::default(),
     }
 }

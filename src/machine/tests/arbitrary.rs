@@ -249,6 +249,7 @@ pub(super) fn limits() -> BoxedStrategy<Limits> {
                 group_submits_max: audit_max ^ new.audit_max,
                 token_submits_max: (audit_max ^ new.audit_max) / 2,
                 group_waiting_max: (audit_max ^ new.audit_max) / 3,
+                extension: Default::default(),
                 job_log_kept,
                 job_log_bytes_max,
                 node_events_kept,
@@ -501,6 +502,7 @@ fn patch() -> BoxedStrategy<JobPatch> {
             need_feedback: more[4].then_some(spec.need_feedback),
             submit_node_group: more[4].then(|| spec.submit_node_group.clone()),
             secret_params: (!spec.secret_params.is_empty()).then(|| spec.secret_params.clone()),
+            extension: Default::default(),
         })
         .boxed()
 }
@@ -898,6 +900,7 @@ pub(super) fn live() -> BoxedStrategy<LiveRun> {
                 log_lines,
                 log_bytes,
                 log_dropped,
+                extension: Default::default(),
             }
         })
         .boxed()
@@ -961,6 +964,7 @@ fn ledger() -> BoxedStrategy<LedgerRow> {
                     attempts,
                     result,
                     error,
+                    extension: Default::default(),
                 }
             },
         )
@@ -1106,6 +1110,7 @@ fn meta() -> BoxedStrategy<MetaRow> {
                 job_log_bytes,
                 stats_rows,
                 audit,
+                extension: Default::default(),
             }
         })
         .boxed()

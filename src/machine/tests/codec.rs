@@ -173,6 +173,11 @@ proptest! {
     }
 
     #[test]
+    fn the_encoded_length_of_any_command_is_exact(command in arbitrary::command()) {
+        prop_assert_eq!(codec::encoded_len(&command), encode_command(&command).len());
+    }
+
+    #[test]
     fn any_reply_reads_back(reply in arbitrary::reply()) {
         prop_assert_eq!(decode_reply(encode_reply(&reply)), Ok(reply));
     }

@@ -1,0 +1,132 @@
+//! Extension blocks: tagged fields that can be added to a stored type without a new format version.
+//!
+//! Stored types are encoded by position, so their own fields can never change. A type that may grow has one more field,
+//! `extension`, declared with [`extension!`]. A field of an extension is stored and hashed only when it differs from its
+//! default, so an unused field changes neither the bytes nor the digest that released versions compute.
+//! `machine::codec` turns the fields into bytes.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// A set of tagged fields. Declare one with [`extension!`].
+pub trait Extension: Default {
+    /// The lowest feature level that knows every field in use; 0 if all fields have their defaults.
+    fn level(&self) -> u32;
+
+    /// Writes the fields that differ from their defaults, in the order of their declaration.
+    fn write_fields(&self, writer: &mut impl FieldWriter);
+
+    /// Reads the field with this tag. Returns `None` if there is no such field.
+    fn read_field<R: FieldReader>(&mut self, tag: u8, reader: &mut R) -> Option<Result<(), R::Error>>;
+
+    fn is_empty(&self) -> bool {
+        self.level() == 0
+    }
+}
+
+pub trait FieldWriter {
+    fn write<T: Serialize>(&mut self, tag: u8, value: &T);
+}
+
+pub trait FieldReader {
+    type Error;
+
+    /// # Errors
+    /// If the next bytes are not a `T`.
+    fn read<T: DeserializeOwned>(&mut self) -> Result<T, Self::Error>;
+}
+
+/// Declares an [`Extension`]. Each field has a tag from 1 to 255, the feature level that introduced it, and a default:
+///
+/// ```text
+/// /// Whether an operator dismissed the run.
+/// [tag 2, level 7] dismissed: bool = false,
+/// ```
+///
+/// Once released, a field keeps its tag, its type and its default.
+macro_rules! extension {
+    (
+        $(#[$attribute:meta])*
+        pub struct $name:ident {
+            $(
+                $(#[doc = $doc:literal])*
+                [tag $tag:literal, level $level:literal] $field:ident: $type:ty = $default:expr,
+            )*
+        }
+    ) => {
+        $(#[$attribute])*
+        #[derive(Clone, PartialEq, Eq)]
+        pub struct $name {
+            $($(#[doc = $doc])* pub $field: $type,)*
+        }
+
+        #[allow(clippy::derivable_impls, reason = "only some extensions have defaults other than zero")]
+        impl Default for $name {
+            fn default() -> $name {
+                $name { $($field: $default,)* }
+            }
+        }
+
+        #[allow(unused, reason = "an extension may have no fields yet")]
+        impl $crate::domain::extension::Extension for $name {
+            fn level(&self) -> u32 {
+                let (default, mut level) = ($name::default(), 0);
+                $(if self.$field != default.$field { level = u32::max(level, $level); })*
+                level
+            }
+
+            fn write_fields(&self, writer: &mut impl $crate::domain::extension::FieldWriter) {
+                let default = $name::default();
+                $(if self.$field != default.$field { writer.write($tag, &self.$field); })*
+            }
+
+            #[deny(unreachable_patterns, reason = "two fields must not share a tag")]
+            fn read_field<R: $crate::domain::extension::FieldReader>(
+                &mut self,
+                tag: u8,
+                reader: &mut R,
+            ) -> Option<Result<(), R::Error>> {
+                match tag {
+                    $($tag => Some(reader.read().map(|value| self.$field = value)),)*
+                    _ => None,
+                }
+            }
+        }
+
+        #[allow(unused, reason = "an extension may have no fields yet")]
+        impl std::hash::Hash for $name {
+            fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+                let default = $name::default();
+                $(if self.$field != default.$field {
+                    state.write_u8($tag);
+                    std::hash::Hash::hash(&self.$field, state);
+                })*
+            }
+        }
+
+        /// Shows only the fields in use, so that a new field changes no transcript.
+        #[allow(unused, reason = "an extension may have no fields yet")]
+        impl std::fmt::Debug for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                let (default, mut fields) = ($name::default(), f.debug_map());
+                $(if self.$field != default.$field {
+                    fields.entry(&format_args!(stringify!($field)), &self.$field);
+                })*
+                fields.finish()
+            }
+        }
+    };
+}
+
+#[cfg(feature = "machine")]
+pub(crate) use extension;
+
+extension! {
+    /// Fields of a [`JobSpec`](super::JobSpec) from feature level 7 on.
+    pub struct JobExtension {}
+}
+
+extension! {
+    /// Fields of a [`JobPatch`](super::JobPatch) from feature level 7 on.
+    pub struct PatchExtension {}
+}

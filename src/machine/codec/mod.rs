@@ -1,0 +1,330 @@
+//! The only module that knows how commands and rows become bytes.
+//!
+//! One frame each: tag, version, length of the body, length of the tail, body, tail. The body is bincode (fields by
+//! position, integers of variable length); the tail holds payloads as they came, so that decoding shares them instead
+//! of copying. Shapes only grow: a changed shape is a new version beside the old one, and tags never move. Golden bytes
+//! in the tests hold this to its word. New fields go into the frame's extension block (`extension_block`).
+//!
+//! serde attributes that bincode writes but cannot read back (`tag`, `untagged`, `flatten`, `skip_serializing_if`) are
+//! not for stored types.
+
+mod commands;
+mod extension_block;
+mod frame;
+
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use super::command::{Command, LogEntry};
+use super::command_table::CommandKind;
+use super::key::tag;
+use super::reply::Reply;
+use super::row::{AddedToMeta, JobFields, JobHead, LedgerRow, LiveHead, LiveRun, LiveState, MetaRow, Row};
+use crate::domain::{Actor, JobId, NodeGroup, Timestamp};
+use commands::{put_command, take_command};
+use extension_block::put_extended;
+use frame::{ByteCount, Frame, HEADER_BYTES, VERSION, ended, need, put_frame, put_grown};
+
+/// The most commands that an entry may claim to have, far above what admission lets in.
+const COMMANDS_MAX: usize = 65_536;
+
+/// Bytes that are not what they should be.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CodecError {
+    #[error("the bytes end after {have} of {need}")]
+    Truncated { have: usize, need: usize },
+    #[error("version {0} is not known; it was written by a newer release")]
+    Version(u8),
+    #[error("tag {0} is not known; it was written by a newer release")]
+    Tag(u8),
+    #[error("the body of tag {tag} is wrong: {problem}")]
+    Body { tag: u8, problem: String },
+    #[error("{0} bytes are left over")]
+    Trailing(usize),
+    #[error("{what} is {is}; at most {max}")]
+    TooLarge { what: &'static str, is: usize, max: usize },
+}
+
+/// The tags of replies, which are sent between JobTrackers and never stored.
+mod reply_tag {
+    pub(super) const DONE: u8 = 1;
+    pub(super) const CLIENT_OPENED: u8 = 2;
+    pub(super) const SUBMITTED: u8 = 3;
+    pub(super) const CANCELLED: u8 = 4;
+    pub(super) const TERMINATING: u8 = 5;
+    pub(super) const RETRIED: u8 = 6;
+    pub(super) const ONLINE: u8 = 7;
+    pub(super) const COMPLETED: u8 = 9;
+    pub(super) const REFUSED: u8 = 10;
+    pub(super) const AGAIN: u8 = 11;
+    pub(super) const ACTED: u8 = 20;
+    pub(super) const FEEDBACK_MOVED: u8 = 26;
+    pub(super) const UPDATED: u8 = 34;
+    pub(super) const SWITCHED: u8 = 35;
+}
+
+/// An entry as the log stores it and as JobTrackers send it.
+pub fn encode_entry(entry: &LogEntry) -> Bytes {
+    let mut out = BytesMut::with_capacity(256 * entry.commands.len() + 16);
+    out.put_u8(VERSION);
+    out.put_u64_le(entry.at.as_millis());
+    out.put_u32_le(
+        u32::try_from(entry.commands.len()).expect("admission keeps an entry far below 2^32 commands"),
+    );
+    for command in &entry.commands {
+        put_command(&mut out, command);
+    }
+    out.freeze()
+}
+
+/// # Errors
+/// If the bytes are not exactly one entry that this version knows.
+pub fn decode_entry(bytes: Bytes) -> Result<LogEntry, CodecError> {
+    let mut rest = &bytes[..];
+    need(rest, 13)?;
+    let version = rest.get_u8();
+    if version != VERSION {
+        return Err(CodecError::Version(version));
+    }
+    let at = Timestamp::from_millis(rest.get_u64_le());
+    let count = rest.get_u32_le() as usize;
+    if count > COMMANDS_MAX {
+        return Err(CodecError::TooLarge { what: "the number of commands", is: count, max: COMMANDS_MAX });
+    }
+    let mut commands = Vec::with_capacity(count.min(rest.len() / HEADER_BYTES));
+    for _ in 0..count {
+        commands.push(take_command(&mut rest, &bytes)?);
+    }
+    ended(rest).map(|()| LogEntry { at, commands })
+}
+
+/// One command, for forwarding to the leader.
+pub fn encode_command(command: &Command) -> Bytes {
+    let mut out = BytesMut::with_capacity(256);
+    put_command(&mut out, command);
+    out.freeze()
+}
+
+/// The length of [`encode_command`]'s result, computed without copying payloads.
+pub fn encoded_len(command: &Command) -> usize {
+    let mut count = ByteCount(0);
+    put_command(&mut count, command);
+    count.0
+}
+
+/// # Errors
+/// If the bytes are not exactly one command that this version knows.
+pub fn decode_command(bytes: Bytes) -> Result<Command, CodecError> {
+    let mut rest = &bytes[..];
+    let command = take_command(&mut rest, &bytes)?;
+    ended(rest).map(|()| command)
+}
+
+/// Who wants a command that is forwarded.
+pub fn encode_actor(actor: &Actor) -> Bytes {
+    let mut out = BytesMut::with_capacity(64);
+    put_frame(&mut out, CommandKind::By as u8, actor, &[]);
+    out.freeze()
+}
+
+/// # Errors
+/// If the bytes are not exactly one actor.
+pub fn decode_actor(bytes: &Bytes) -> Result<Actor, CodecError> {
+    Frame::only(bytes, &[])?.body()
+}
+
+/// A reply on its way back to the JobTracker that forwarded the command.
+///
+/// `Dispatched` never travels: only the leader dispatches, and it pushes by itself.
+pub fn encode_reply(reply: &Reply) -> Bytes {
+    use reply_tag as t;
+    let mut out = BytesMut::with_capacity(64);
+    match reply {
+        Reply::Done | Reply::Dispatched(_) => put_frame(&mut out, t::DONE, &(), &[]),
+        Reply::ClientOpened(r) => put_frame(&mut out, t::CLIENT_OPENED, r, &[]),
+        Reply::Submitted(r) => put_frame(&mut out, t::SUBMITTED, r, &[]),
+        Reply::Cancelled(r) => put_frame(&mut out, t::CANCELLED, r, &[]),
+        Reply::Terminating(r) => put_frame(&mut out, t::TERMINATING, r, &[]),
+        Reply::Retried(r) => put_frame(&mut out, t::RETRIED, r, &[]),
+        Reply::Acted(r) => put_frame(&mut out, t::ACTED, r, &[]),
+        Reply::Online(r) => put_frame(&mut out, t::ONLINE, r, &[]),
+        Reply::Completed(r) => put_frame(&mut out, t::COMPLETED, r, &[]),
+        Reply::Refused(r) => put_frame(&mut out, t::REFUSED, r, &[]),
+        Reply::FeedbackMoved(r) => put_frame(&mut out, t::FEEDBACK_MOVED, r, &[]),
+        Reply::Updated(r) => put_frame(&mut out, t::UPDATED, r, &[]),
+        Reply::Switched(r) => put_frame(&mut out, t::SWITCHED, r, &[]),
+        Reply::Again(first) => put_frame(&mut out, t::AGAIN, &encode_reply(first), &[]),
+    }
+    out.freeze()
+}
+
+/// # Errors
+/// If the bytes are not exactly one reply that this version knows.
+pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
+    use reply_tag as t;
+    let frame = Frame::only(&bytes, &[])?;
+    Ok(match frame.tag {
+        t::DONE => frame.body::<()>().map(|()| Reply::Done)?,
+        t::CLIENT_OPENED => Reply::ClientOpened(frame.body()?),
+        t::SUBMITTED => Reply::Submitted(frame.body()?),
+        t::CANCELLED => Reply::Cancelled(frame.body()?),
+        t::TERMINATING => Reply::Terminating(frame.body()?),
+        t::RETRIED => Reply::Retried(frame.body()?),
+        t::ACTED => Reply::Acted(frame.body()?),
+        t::ONLINE => Reply::Online(frame.body()?),
+        t::COMPLETED => Reply::Completed(frame.body()?),
+        t::REFUSED => Reply::Refused(frame.body()?),
+        t::FEEDBACK_MOVED => Reply::FeedbackMoved(frame.body()?),
+        t::UPDATED => Reply::Updated(frame.body()?),
+        t::SWITCHED => Reply::Switched(frame.body()?),
+        t::AGAIN => match decode_reply(frame.body()?)? {
+            Reply::Again(_) => {
+                return Err(CodecError::Body { tag: t::AGAIN, problem: "an answer within an answer".into() });
+            }
+            first => Reply::Again(Box::new(first)),
+        },
+        unknown => return Err(CodecError::Tag(unknown)),
+    })
+}
+
+/// A row as the disk stores it; its tag is its key's.
+pub fn encode_row(row: &Row) -> Bytes {
+    let mut out = BytesMut::with_capacity(128);
+    put_row(&mut out, row);
+    out.freeze()
+}
+
+/// Appends a row's bytes.
+pub fn put_row(out: &mut BytesMut, row: &Row) {
+    match row {
+        Row::Job(r) => {
+            put_extended(out, &r.spec, |out| put_frame(out, tag::JOB, r, std::slice::from_ref(&r.spec)))
+        }
+        Row::Body(r) => {
+            put_extended(out, &r.spec, |out| put_frame(out, tag::BODY, r, std::slice::from_ref(&r.spec)))
+        }
+        // The flag said whether the job lives. It is always set now, and not read.
+        Row::TaskKey(job) => put_frame(out, tag::TASK_KEY, &(*job, true), &[]),
+        Row::Live(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::LIVE, r, &[])),
+        Row::Periodic(r) => put_frame(out, tag::PERIODIC, r, &[]),
+        Row::Ledger(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::LEDGER, r, &[])),
+        // As it was when each run had a row.
+        Row::Finished(r) if r.is_empty() => put_frame(out, tag::FINISHED, &(), &[]),
+        Row::Finished(r) => put_frame(out, tag::FINISHED, r, &[]),
+        Row::JobLog(r) => put_frame(out, tag::JOB_LOG, r.as_ref(), &[]),
+        Row::Tracker(r) => put_frame(out, tag::TRACKER, r, &[]),
+        Row::Group(r) => put_frame(out, tag::GROUP, r.as_ref(), &[]),
+        Row::Client(r) => put_frame(out, tag::CLIENT, r, &[]),
+        Row::Answer(r) => put_frame(out, tag::ANSWER, r.as_ref(), &[]),
+        Row::Request(r) => put_frame(out, tag::REQUEST, r.as_ref(), &[]),
+        Row::RequestAge => put_frame(out, tag::REQUEST_AGE, &(), &[]),
+        Row::Deleted(r) => put_frame(out, tag::DELETED, r, &[]),
+        Row::NodeEvent(r) => put_frame(out, tag::NODE_EVENT, r.as_ref(), &[]),
+        Row::LogAge(r) => put_frame(out, tag::LOG_AGE, r, &[]),
+        Row::Paused(r) => put_frame(out, tag::PAUSED, r.as_ref(), &[]),
+        Row::Sampled(r) => put_frame(out, tag::SAMPLED, r.as_ref(), &[]),
+        Row::GroupStats(r) => put_frame(out, tag::GROUP_STATS, r.as_ref(), &[]),
+        Row::TrackerStats(r) => put_frame(out, tag::TRACKER_STATS, r.as_ref(), &[]),
+        Row::JobTrackerStats(r) => put_frame(out, tag::JOBTRACKER_STATS, r.as_ref(), &[]),
+        Row::Alarm(r) => put_frame(out, tag::ALARM, r.as_ref(), &[]),
+        Row::Silence(r) => put_frame(out, tag::SILENCE, r.as_ref(), &[]),
+        Row::Token(r) => put_frame(out, tag::TOKEN, r.as_ref(), &[]),
+        Row::Audit(r) => put_frame(out, tag::AUDIT, r.as_ref(), &[]),
+        Row::Meta(r) => put_extended(out, r.as_ref(), |out| match r.added() {
+            None => put_frame(out, tag::META, r.as_ref(), &[]),
+            Some(added) => put_grown(out, tag::META, &(r.as_ref(), added)),
+        }),
+        Row::Mark(r) => put_frame(out, tag::MARK, r, &[]),
+        Row::Feedback(r) => put_frame(out, tag::FEEDBACK, r, &[]),
+        Row::FeedbackGroup(r) => put_frame(out, tag::FEEDBACK_GROUP, r.as_ref(), &[]),
+    }
+}
+
+/// # Errors
+/// If the bytes are not exactly one row that this version knows.
+pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
+    let frame = Frame::only(&bytes, &[tag::META, tag::JOB, tag::BODY])?;
+    Ok(match frame.tag {
+        tag::JOB => Row::Job(Arc::new(frame.job(&bytes)?)),
+        tag::BODY => Row::Body(frame.old_body(&bytes)?),
+        tag::TASK_KEY => Row::TaskKey(frame.body::<(JobId, bool)>()?.0),
+        tag::LIVE => Row::Live(Arc::new(frame.extended(Frame::body::<LiveRun>)?)),
+        tag::PERIODIC => Row::Periodic(Arc::new(frame.body()?)),
+        tag::LEDGER => Row::Ledger(Arc::new(frame.extended(Frame::body::<LedgerRow>)?)),
+        tag::FINISHED if frame.body.is_empty() => frame.body::<()>().map(|()| Row::Finished(Vec::new()))?,
+        tag::FINISHED => Row::Finished(frame.body()?),
+        tag::JOB_LOG => Row::JobLog(Box::new(frame.body()?)),
+        tag::TRACKER => Row::Tracker(Arc::new(frame.body()?)),
+        tag::GROUP => Row::Group(Box::new(frame.body()?)),
+        tag::CLIENT => Row::Client(frame.body()?),
+        tag::ANSWER => Row::Answer(Box::new(frame.body()?)),
+        tag::REQUEST => Row::Request(Box::new(frame.body()?)),
+        tag::REQUEST_AGE => frame.body::<()>().map(|()| Row::RequestAge)?,
+        tag::DELETED => Row::Deleted(frame.body()?),
+        tag::NODE_EVENT => Row::NodeEvent(Box::new(frame.body()?)),
+        tag::LOG_AGE => Row::LogAge(frame.body()?),
+        tag::PAUSED => Row::Paused(Box::new(frame.body()?)),
+        tag::SAMPLED => Row::Sampled(Box::new(frame.body()?)),
+        tag::GROUP_STATS => Row::GroupStats(Box::new(frame.body()?)),
+        tag::TRACKER_STATS => Row::TrackerStats(Box::new(frame.body()?)),
+        tag::JOBTRACKER_STATS => Row::JobTrackerStats(Box::new(frame.body()?)),
+        tag::ALARM => Row::Alarm(Box::new(frame.body()?)),
+        tag::SILENCE => Row::Silence(Box::new(frame.body()?)),
+        tag::TOKEN => Row::Token(Box::new(frame.body()?)),
+        tag::AUDIT => Row::Audit(Box::new(frame.body()?)),
+        tag::META => Row::Meta(Box::new(frame.extended(take_meta)?)),
+        tag::MARK => Row::Mark(frame.body()?),
+        tag::FEEDBACK => Row::Feedback(Arc::new(frame.body()?)),
+        tag::FEEDBACK_GROUP => Row::FeedbackGroup(Box::new(frame.body()?)),
+        unknown => return Err(CodecError::Tag(unknown)),
+    })
+}
+
+fn take_meta(frame: Frame<'_>) -> Result<MetaRow, CodecError> {
+    if !frame.is_grown {
+        return frame.body();
+    }
+    let (meta, added): (MetaRow, AddedToMeta) = frame.body()?;
+    Ok(meta.with(added))
+}
+
+/// The node group, priority and state of a live run, whose first fields they are among.
+///
+/// # Errors
+/// If the bytes do not begin with a live run.
+pub(super) fn decode_live_head(row: &[u8]) -> Result<(NodeGroup, i32, LiveState), CodecError> {
+    let frame = Frame::only(row, &[])?;
+    if frame.tag != tag::LIVE {
+        return Err(CodecError::Tag(frame.tag));
+    }
+    let ((node_group, _, priority, .., state), _) = frame.decode_first::<LiveHead>()?;
+    Ok((node_group, priority, state))
+}
+
+/// What of a job says whether it is forgotten with its run.
+///
+/// # Errors
+/// If the bytes do not begin with a job.
+pub(super) fn decode_job_head(row: &[u8]) -> Result<JobHead, CodecError> {
+    let frame = Frame::take(&mut &*row, &[tag::JOB])?;
+    if frame.tag != tag::JOB {
+        return Err(CodecError::Tag(frame.tag));
+    }
+    let ((revision, _, _, next_number, .., spec), _) = frame.decode_first::<JobFields>()?;
+    let (task_id, node_group, .., schedule) = spec;
+    Ok(JobHead { revision, next_number, task_id, node_group, job_type: schedule.job_type() })
+}
+
+/// Whose a task key is.
+///
+/// # Errors
+/// If the bytes are no row of a task key.
+pub(super) fn decode_task_holder(row: &[u8]) -> Result<JobId, CodecError> {
+    let frame = Frame::only(row, &[])?;
+    if frame.tag == tag::TASK_KEY {
+        Ok(frame.body::<(JobId, bool)>()?.0)
+    } else {
+        Err(CodecError::Tag(frame.tag))
+    }
+}

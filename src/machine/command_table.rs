@@ -1,0 +1,175 @@
+//! The properties of every command, in one table. A command without a line does not compile.
+
+use super::Command;
+use super::command::Update;
+use super::level::{AUDIT, FIRST, FORGET, ONCE, TOKENS};
+use super::token::SetToken;
+use crate::domain::AlarmRule;
+use crate::domain::extension::Extension;
+
+macro_rules! command_table {
+    ($($name:ident $tag:literal $level:ident $lane:ident $deduplication:ident $audit:ident;)*) => {
+        /// A [`Command`] without its fields. The discriminant is the stored tag, which never changes.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[repr(u8)]
+        pub enum CommandKind {
+            $($name = $tag,)*
+        }
+
+        impl CommandKind {
+            pub const fn from_tag(tag: u8) -> Option<CommandKind> {
+                match tag {
+                    $($tag => Some(CommandKind::$name),)*
+                    _ => None,
+                }
+            }
+
+            const fn properties(self) -> Properties {
+                match self {
+                    $(CommandKind::$name => Properties {
+                        level: $level,
+                        lane: Lane::$lane,
+                        deduplication: Deduplication::$deduplication,
+                        audit: Audit::$audit,
+                    },)*
+                }
+            }
+        }
+
+        impl Command {
+            pub const fn kind(&self) -> CommandKind {
+                match self {
+                    $(Command::$name { .. } => CommandKind::$name,)*
+                }
+            }
+        }
+    };
+}
+
+command_table! {
+    // command      tag  level   lane     deduplication  audit
+    ClientOpen      1    FIRST   Request  Unneeded       No;
+    // There are too many submits to audit each one; a job records its submitter.
+    Submit          2    FIRST   Request  OwnKey         No;
+    Cancel          3    FIRST   Request  OwnKey         Yes;
+    Terminate       4    FIRST   Request  OwnKey         Yes;
+    Retry           5    FIRST   Request  OwnKey         Yes;
+    TrackerOnline   6    FIRST   Drain    Unneeded       No;
+    TrackerOffline  7    FIRST   Drain    Unneeded       No;
+    Dispatch        8    FIRST   Drain    Unneeded       No;
+    Return          9    FIRST   Drain    Unneeded       No;
+    Complete        10   FIRST   Drain    Unneeded       No;
+    Reclaim         11   FIRST   Drain    Unneeded       No;
+    Plan            12   FIRST   Drain    Unneeded       No;
+    Tick            13   FIRST   Drain    Unneeded       No;
+    BizLog          14   FIRST   Log      Unneeded       No;
+    Expire          15   FIRST   Drain    Unneeded       No;
+    SetLimits       16   FIRST   Request  Wrapped        Yes;
+    Suspend         20   FIRST   Request  OwnKey         Yes;
+    Resume          21   FIRST   Request  OwnKey         Yes;
+    Trigger         22   FIRST   Request  OwnKey         Yes;
+    Delete          23   FIRST   Request  OwnKey         Yes;
+    FeedbackHeard   26   FIRST   Drain    Unneeded       No;
+    FeedbackFailed  27   FIRST   Drain    Unneeded       No;
+    FeedbackRetry   28   FIRST   Request  Wrapped        Yes;
+    FeedbackDrop    29   FIRST   Request  Wrapped        Yes;
+    DeleteGroup     30   FIRST   Request  Wrapped        Yes;
+    Stats           32   FIRST   Log      Unneeded       No;
+    Update          34   FIRST   Request  OwnKey         Yes;
+    PauseQueue      35   FIRST   Request  Wrapped        Yes;
+    ResumeQueue     36   FIRST   Request  Wrapped        Yes;
+    Drain           37   FIRST   Request  Wrapped        Yes;
+    Undrain         38   FIRST   Request  Wrapped        Yes;
+    SetSlots        39   FIRST   Request  Wrapped        Yes;
+    SetAlarms       40   FIRST   Drain    Unneeded       No;
+    AlarmsTold      41   FIRST   Drain    Unneeded       No;
+    SilenceAlarm    42   FIRST   Request  Wrapped        Yes;
+    // Nodes look for this command before they apply an entry, so it is never wrapped. A node that cannot read it must stop.
+    RaiseLevel      43   FIRST   Request  Unneeded       No;
+    // `Once` is audited if the command that it wraps is.
+    Once            44   ONCE    Request  OwnKey         No;
+    SetToken        45   TOKENS  Request  Wrapped        Yes;
+    By              46   AUDIT   Request  Unneeded       No;
+    Note            47   AUDIT   Request  Unneeded       Yes;
+    Forget          48   FORGET  Drain    Unneeded       No;
+}
+
+/// The leader's admission queues, the most urgent first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lane {
+    /// Results, sessions, plans and reclaims: commands that free resources or advance time.
+    Drain,
+    /// Requests from clients.
+    Request,
+    /// Log lines and statistics, which may wait and are dropped first.
+    Log,
+}
+
+struct Properties {
+    /// The feature level that introduced the command.
+    level: u32,
+    lane: Lane,
+    deduplication: Deduplication,
+    audit: Audit,
+}
+
+/// How the retry of a request is recognised.
+enum Deduplication {
+    /// The command carries a request key.
+    OwnKey,
+    /// [`Command::Once`] wraps the command and carries the key.
+    Wrapped,
+    /// The command is idempotent, or no client retries it.
+    Unneeded,
+}
+
+/// Whether [`Command::By`] wraps the command to write an audit record.
+enum Audit {
+    Yes,
+    No,
+}
+
+impl Command {
+    /// The lowest feature level at which this command, with the fields that it uses, may be in the log.
+    pub fn level(&self) -> u32 {
+        let audit_if = |is_used: bool| if is_used { AUDIT } else { FIRST };
+        let of_fields = match self {
+            Command::Submit(submit) => {
+                let levels =
+                    submit.jobs.iter().map(|job| audit_if(job.has_grown()).max(job.extension.level()));
+                levels.max().unwrap_or(FIRST)
+            }
+            Command::Update(Update { patch: Some(patch), .. }) => {
+                audit_if(patch.secret_params.is_some()).max(patch.extension.level())
+            }
+            Command::SetLimits(set) => {
+                set.limits.level().max(set.instead_of.as_ref().map_or(FIRST, |limits| limits.level()))
+            }
+            Command::SilenceAlarm(silence) => audit_if(silence.rule > AlarmRule::FeedbackBacklog),
+            Command::Once(once) => once.act.level(),
+            Command::By(by) => by.act.level(),
+            _ => FIRST,
+        };
+        self.kind().properties().level.max(of_fields)
+    }
+
+    /// The admission queue in which the command waits at the leader.
+    pub const fn lane(&self) -> Lane {
+        self.kind().properties().lane
+    }
+
+    /// Whether [`Command::Once`] may wrap the command.
+    pub const fn takes_once(&self) -> bool {
+        matches!(self.kind().properties().deduplication, Deduplication::Wrapped)
+    }
+
+    /// Whether [`Command::By`] may wrap the command.
+    pub fn is_auditable(&self) -> bool {
+        match self {
+            Command::Once(once) => once.act.is_auditable(),
+            // The JobTracker records a token's last use by itself.
+            Command::SetToken(SetToken::Used(_)) => false,
+            _ => matches!(self.kind().properties().audit, Audit::Yes),
+        }
+    }
+}
