@@ -1,5 +1,6 @@
 //! What a snapshot consists of: its position, its membership, and each file's name, size and checksum.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
@@ -15,8 +16,6 @@ use super::super::types::SnapshotMeta;
 pub(in super::super) const MANIFEST: &str = "RAFTSMAN-SNAPSHOT";
 /// The format of the manifest.
 const VERSION: u8 = 1;
-/// Files of one snapshot: RocksDB's tables have 64 MiB, so this is some terabytes.
-pub(super) const FILES_MAX: usize = 100_000;
 /// A file name's length.
 pub(super) const NAME_BYTES_MAX: usize = 64;
 /// How much is read at a time to compute a checksum.
@@ -39,6 +38,18 @@ impl FileEntry {
     pub(in super::super) fn is_table(&self) -> bool {
         self.name.ends_with(".sst")
     }
+
+    /// The checksum of this table in `dir`, if `path` is a hard link to the same file.
+    fn crc_if_same(&self, dir: &Path, path: &Path) -> Option<u32> {
+        let (ours, theirs) = (fs::metadata(dir.join(&self.name)).ok()?, fs::metadata(path).ok()?);
+        let same = (ours.dev(), ours.ino(), ours.len()) == (theirs.dev(), theirs.ino(), theirs.len());
+        (same && self.is_table()).then_some(self.crc)
+    }
+}
+
+/// A state has one table file for each MiB, so lookups by name must not scan the list.
+pub(super) fn by_name(files: &[FileEntry]) -> BTreeMap<&str, &FileEntry> {
+    files.iter().map(|file| (file.name.as_str(), file)).collect()
 }
 
 impl Manifest {
@@ -48,10 +59,12 @@ impl Manifest {
         meta: SnapshotMeta,
         previous: Option<(&Path, &Manifest)>,
     ) -> io::Result<Manifest> {
+        let previous = previous.map(|(at, manifest)| (at, by_name(&manifest.files)));
         let describe = |name: String| {
             let path = dir.join(&name);
             let bytes = fs::metadata(&path)?.len();
-            let known = previous.and_then(|(at, manifest)| manifest.crc_of_same_file(at, &path, &name));
+            let known =
+                previous.as_ref().and_then(|(at, files)| files.get(name.as_str())?.crc_if_same(at, &path));
             let crc = known.map_or_else(|| checksum(&path), Ok)?;
             Ok(FileEntry { name, bytes, crc })
         };
@@ -59,13 +72,6 @@ impl Manifest {
         let names = files::names(dir)?.into_iter().filter(|name| !name.starts_with("LOG"));
         let files = names.map(describe).collect::<io::Result<Vec<_>>>()?;
         Ok(Manifest { meta, files })
-    }
-
-    fn crc_of_same_file(&self, dir: &Path, path: &Path, name: &str) -> Option<u32> {
-        let file = self.files.iter().find(|file| file.name == name && file.is_table())?;
-        let (ours, theirs) = (fs::metadata(dir.join(name)).ok()?, fs::metadata(path).ok()?);
-        let same = (ours.dev(), ours.ino(), ours.len()) == (theirs.dev(), theirs.ino(), theirs.len());
-        same.then_some(file.crc)
     }
 
     pub(in super::super) fn write(&self, dir: &Path) -> io::Result<()> {
@@ -121,9 +127,6 @@ impl Manifest {
         let meta =
             encoding::decode_snapshot_meta(take(&mut bytes, length)?).map_err(|error| error.to_string())?;
         let count = take(&mut bytes, 4)?.get_u32() as usize;
-        if count > FILES_MAX {
-            return Err(format!("{count} files are too many"));
-        }
         let files = (0..count).map(|_| take_file(&mut bytes)).collect::<Result<Vec<_>, _>>()?;
         Ok(Manifest { meta, files })
     }

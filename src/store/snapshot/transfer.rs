@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::super::engine::Engines;
 use super::super::files::{self, OwnedDir};
 use super::super::state::marks;
-use super::manifest::{FILES_MAX, NAME_BYTES_MAX};
+use super::manifest::{NAME_BYTES_MAX, by_name};
 use super::{MANIFEST, Manifest, SnapshotData};
 use crate::machine::BaseError;
 
@@ -41,8 +41,6 @@ pub enum TransferError {
     Order(&'static str),
     #[error("{0:?} is no name of a snapshot's file")]
     Name(String),
-    #[error("more than {FILES_MAX} files")]
-    TooManyFiles,
     #[error("the stream ended before its end marker")]
     Incomplete,
     #[error("{what} is {is}, but {claimed} was announced")]
@@ -209,9 +207,6 @@ impl SnapshotReceiver {
     fn begin(&mut self, name: String, bytes: u64) -> Result<(), TransferError> {
         self.close()?;
         check_name(&name)?;
-        if self.tally.files as usize > FILES_MAX {
-            return Err(TransferError::TooManyFiles);
-        }
         let file = File::create_new(self.dir.path().join(&name))?;
         self.tally.files += 1;
         self.open = Some(Incoming { file, name, left: bytes, bytes, hasher: crc32fast::Hasher::new() });
@@ -264,7 +259,8 @@ fn check_name(name: &str) -> Result<(), TransferError> {
 }
 
 fn check_files(manifest: &Manifest, arrived: &[super::FileEntry]) -> Result<(), TransferError> {
-    let differs = |file: &&super::FileEntry| !arrived.contains(file);
+    let received = by_name(arrived);
+    let differs = |file: &&super::FileEntry| received.get(file.name.as_str()) != Some(file);
     if let Some(file) = manifest.files.iter().find(differs) {
         return Err(TransferError::FileDiffers(file.name.clone()));
     }
@@ -274,4 +270,30 @@ fn check_files(manifest: &Manifest, arrived: &[super::FileEntry]) -> Result<(), 
 fn check_position(engines: &dyn Engines, path: &Path, manifest: &Manifest) -> Result<(), TransferError> {
     let base = engines.read_state(path)?;
     if marks::read(&*base)?.0 == manifest.meta.last_log_id { Ok(()) } else { Err(TransferError::Position) }
+}
+
+#[cfg(all(test, feature = "server"))]
+mod tests {
+    use super::super::super::types::{SnapshotMeta, StoredMembership};
+    use super::super::FileEntry;
+    use super::*;
+
+    /// Tables are 1 MiB each, so this many stand for about 200 GB of state.
+    const FILES: u32 = 200_000;
+
+    #[test]
+    fn the_number_of_files_in_a_snapshot_is_not_limited() {
+        let file = |number| FileEntry { name: format!("{number:06}.sst"), bytes: 0, crc: number };
+        let meta = SnapshotMeta { last_log_id: None, last_membership: StoredMembership::default() };
+        let manifest = Manifest { meta, files: (0..FILES).map(file).collect() };
+        let decoded = Manifest::decode(manifest.encode()).expect("the manifest is valid");
+        check_files(&decoded, &manifest.files).expect("all files arrived");
+
+        // Syncing each file for real would take minutes, so the receiver starts near the end.
+        let dir = tempfile::tempdir().unwrap();
+        let mut receiver =
+            SnapshotReceiver::new(dir.path().join("incoming"), Arc::new(crate::store::RocksEngines)).unwrap();
+        receiver.tally.files = FILES.into();
+        receiver.push(SnapshotChunk::File { name: "last.sst".into(), bytes: 0 }).expect("it is accepted");
+    }
 }
