@@ -27,6 +27,8 @@ mod failpoints;
 mod failure;
 mod feedback;
 #[cfg(feature = "server")]
+mod fencing_floor;
+#[cfg(feature = "server")]
 mod fetch;
 #[cfg(target_os = "linux")]
 mod first_process;

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::Global;
 use super::failure::{Failure, Outcome};
+use super::fencing_floor::FencingFloor;
 use super::output::{Row, Shape, column, say};
 use crate::domain::{Clock, SystemClock};
 use crate::jobtracker::backup::{Lost, RecoverError, Recovery};
@@ -19,6 +20,8 @@ pub(super) struct Recover {
     /// Do it: the id of the old cluster, as a sign that you have read what is given up
     #[arg(long, value_name = "CLUSTER")]
     yes: Option<String>,
+    #[command(flatten)]
+    floor: FencingFloor,
 }
 
 impl Recover {
@@ -43,8 +46,10 @@ impl Recover {
             let problem = format!("is {typed:?}, and the node belongs to cluster {}", lost.cluster_id);
             return Err(Failure::usage("--yes", problem));
         }
-        let cluster_id =
-            found.begin(SystemClock.wall()).await.context("it was not completed; run it again")?;
+        let cluster_id = found
+            .begin(self.floor.at(SystemClock.wall()))
+            .await
+            .context("it was not completed; run it again")?;
         say(format_args!("start {} now, and add others with empty data directories", lost.node));
         print(global, &lost, &cluster_id)
     }

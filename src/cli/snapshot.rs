@@ -13,6 +13,7 @@ use tempfile::NamedTempFile;
 
 use super::Global;
 use super::failure::{Failure, Outcome};
+use super::fencing_floor::FencingFloor;
 use super::jobtracker::Settings;
 use super::output::{Column, Format, Row, Shape, column, say, write_raw};
 use crate::client::ClientError;
@@ -63,7 +64,7 @@ enum Verb {
     /// Then start n2 and n3, and add each:
     /// `raftsman cluster add n2:5871`, `raftsman cluster promote n2`.
     ///
-    /// Tokens stay valid, ids go on above all old ones, and TaskTrackers and JobClients that still
+    /// API tokens are valid as of the snapshot, ids go on above all old ones, and TaskTrackers and JobClients that still
     /// run follow the new cluster. Nodes of the old one are not let in.
     ///
     /// Examples:
@@ -83,6 +84,8 @@ struct Restore {
     /// Say what would be done, and do nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    floor: FencingFloor,
     #[command(flatten)]
     settings: Settings,
 }
@@ -249,10 +252,18 @@ impl Restore {
             found.head.time,
             fate(&counts, missed)
         ));
+        let tokens = found.content.inventory.tables.get("tokens").map_or(0, |table| table.rows);
+        if tokens > 0 {
+            say(format!(
+                "warning: API tokens that were revoked after {} become valid again (the snapshot has {tokens}); \
+                 check `raftsman auth list` and revoke them again",
+                found.head.time
+            ));
+        }
         let mut restored = String::new();
         if !self.dry_run {
             let progress = progress("{spinner} the tables are written");
-            let done = backup::restore(&self.file, &found, &options, (now, missed)).await;
+            let done = backup::restore(&self.file, &found, &options, (self.floor.at(now), missed)).await;
             progress.finish_and_clear();
             restored = done.with_context(|| format!("nothing was restored into {data_dir}"))?.cluster_id;
             say(format!(
@@ -267,6 +278,7 @@ impl Restore {
             "cluster_id": restored, "from_cluster_id": found.head.cluster_id, "time": found.head.time.to_string(),
             "data_dir": data_dir, "dry_run": self.dry_run, "jobs": jobs, "were_executing": of(Was::Executing),
             "were_ready": of(Was::Ready), "fell_due": of(Was::Waiting), "schedules_missed": of(Was::Scheduled),
+            "tokens": tokens,
         });
         let cells = vec![done.into(), jobs.to_string(), data_dir, restored.clone()];
         let columns = [column("DONE"), column("JOBS"), column("DATA_DIR"), column("CLUSTER")];

@@ -82,7 +82,7 @@ pub use listing::{
 pub use overdue::{Overdue, Was};
 pub use query::{LogView, LogWhat, Page, RunState, RunView};
 pub use reply::Reply;
-pub use restore::{Missed, NoIdsLeft, Restore};
+pub use restore::{IdFloor, Missed, NoIdsLeft, Restore};
 pub use rows::Rows;
 pub use search::search;
 pub use tables::Tables;

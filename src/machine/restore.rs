@@ -16,20 +16,36 @@ use super::queue::instant;
 use super::row::{Fate, LiveRun, PeriodicRow, Rhythm, Row, SkipReason};
 use crate::domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
 
-/// No log grows faster: each entry waits for a disk's sync, and at most two are under way. The benchmarks' fullest hour has a
-/// tenth of it.
-const ENTRIES_PER_SECOND_MAX: u64 = 20_000;
-/// Clocks may be wrong by this.
-const CLOCKS_WRONG_MAX: Millis = Millis::from_secs(24 * 3600);
-/// What positions have room for.
-const INDEX_END: u64 = Position::MAX.index();
+/// The time at which the schedule of id indexes starts: 2026-01-01T00:00:00Z, before the first release.
+const SCHEDULE_START: Timestamp = Timestamp::from_millis(1_767_225_600_000);
+/// The schedule advances by 10,000 log entries a second, five times the rate of the busiest hour in the benchmarks.
+const ENTRIES_PER_MS: u64 = 10;
+/// The allowance for a wrong clock, where the schedule does not cover it.
+const CLOCK_ERROR_MAX: Millis = Millis::from_secs(24 * 3600);
+/// Fencing tokens must fit a signed 64-bit integer, which leaves 43 bits for the index. The schedule gets there in 2053.
+const INDEX_MAX: u64 = Position::MAX.index() / 2;
 /// TaskTrackers that one step parts with; each may have thousands of executions.
 const SESSIONS_A_STEP: usize = 16;
 
-/// Two hundred years of ids are used up.
+/// The range of ids is exhausted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there are no ids left above those that the old cluster may have given")]
+#[error("new fencing tokens would exceed 2^63; check this machine's clock and `--fencing-floor`")]
 pub struct NoIdsLeft;
+
+/// The lower bound for the ids of a new cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IdFloor {
+    /// The time of the restore, after every earlier cluster has stopped.
+    pub now: Timestamp,
+    /// All new fencing tokens are greater than this one.
+    pub above_token: u64,
+}
+
+impl From<Timestamp> for IdFloor {
+    fn from(now: Timestamp) -> IdFloor {
+        IdFloor { now, above_token: 0 }
+    }
+}
 
 /// What becomes of what was under way at the snapshot, and of what fell due between it and the restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,21 +57,33 @@ pub enum Missed {
 }
 
 impl Machine {
-    /// Puts all ids to come above all that the old cluster gave, fencing tokens included, also after the last entry that these
-    /// tables know: `now` is surely later than that.
+    /// Moves all future ids, and so all fencing tokens, above those of every earlier cluster. Returns the index at which they
+    /// continue.
+    ///
+    /// A snapshot cannot know about clusters that were restored from other snapshots, so the index is a function of the time
+    /// alone: a later restore always starts higher, whichever snapshot it uses. Only a snapshot that is itself ahead of this
+    /// schedule, or the operator's floor, raises it further.
     ///
     /// # Errors
-    /// If there are none.
-    pub fn raise_ids(&mut self, now: Timestamp) -> Result<(), NoIdsLeft> {
+    /// If the index would leave the range of fencing tokens.
+    pub fn raise_ids(&mut self, floor: IdFloor) -> Result<u64, NoIdsLeft> {
         let meta = &mut self.tables.rows.meta;
-        let unknown = (now + CLOCKS_WRONG_MAX).since(meta.now);
-        let entries = (unknown.get() / 1000).saturating_mul(ENTRIES_PER_SECOND_MAX);
-        let id_base = meta.id_base.saturating_add(entries);
-        if id_base.saturating_add(meta.applied) > INDEX_END / 2 {
+        let entries_in = |span: Millis| span.get().saturating_mul(ENTRIES_PER_MS);
+        let scheduled = |at: Timestamp| entries_in(at.since(SCHEDULE_START));
+        let known = meta.id_base.saturating_add(meta.applied);
+        let on_schedule = known <= scheduled(meta.now) && meta.now < floor.now;
+        let index = if on_schedule {
+            scheduled(floor.now)
+        } else {
+            let unknown = entries_in(floor.now.since(meta.now)).saturating_add(entries_in(CLOCK_ERROR_MAX));
+            known.saturating_add(unknown).max(scheduled(floor.now.max(meta.now)))
+        };
+        let index = index.max(Position::from_u64(floor.above_token).index());
+        if index >= INDEX_MAX {
             return Err(NoIdsLeft);
         }
-        meta.id_base = id_base;
-        Ok(())
+        meta.id_base = index - meta.applied;
+        Ok(index)
     }
 
     /// Does one thing to the tables, as an entry of its own would.

@@ -19,7 +19,7 @@ use super::state::{DurableIndex, State, StateError, load_state};
 use super::types::{LogId, Membership, Node, NodeId, Payload, StoredMembership, Vote, log_id};
 use super::{RocksEngines, StateOptions};
 use crate::domain::Timestamp;
-use crate::machine::{BaseError, Inventory, Machine, NoIdsLeft, RawRow};
+use crate::machine::{BaseError, IdFloor, Inventory, Machine, NoIdsLeft, RawRow};
 
 /// Far more terms than a cluster sees in its life.
 const TERMS: u64 = 1_000_000;
@@ -70,7 +70,7 @@ pub async fn restore(
     dir: &Path,
     node: Node,
     (rows, expected): (RowsToRestore, Inventory),
-    (term, now): (u64, Timestamp),
+    (term, floor): (u64, IdFloor),
     change: impl FnMut(&mut Machine) -> Result<bool, BaseError>,
 ) -> Result<Begun, AnewError> {
     let unfinished = UnfinishedDir::begin(dir)?;
@@ -82,11 +82,11 @@ pub async fn restore(
     }
     let durable = Arc::new(DurableIndex::default());
     let state = open_state(&unfinished.state_dir(), &engines, &durable, StateOptions::quiet())?;
-    state.machine().write().raise_ids(now)?;
+    let first_index = state.machine().write().raise_ids(floor)?;
     state.rework(change).await?;
     let log = LogStore::open_on(engines.open_log(&unfinished.log_dir())?, durable, told())?;
     let begun = Begun { cluster_id: new_cluster(), node_id: unfinished.node_id() };
-    begin(&state, log, (begun.node_id, node), term + TERMS).await?;
+    begin(&state, log, (begun.node_id, node), first_term(term, first_index)).await?;
     let level = state.machine().read().feature_level();
     drop(state);
     unfinished.finish(&begun.cluster_id, level)?;
@@ -160,19 +160,25 @@ impl StoppedNode {
     ///
     /// # Errors
     /// If the disk fails.
-    pub async fn begin_anew(mut self, now: Timestamp) -> Result<Begun, AnewError> {
+    pub async fn begin_anew(mut self, floor: IdFloor) -> Result<Begun, AnewError> {
         let known = self.cluster()?;
         let begun = Begun { cluster_id: new_cluster(), node_id: known.node_id };
         self.data_dir.leave_for(&begun.cluster_id)?;
         self.state.replay(&self.log, self.end()).await?;
-        self.state.machine().write().raise_ids(now)?;
+        let first_index = self.state.machine().write().raise_ids(floor)?;
         let vote = self.log.last_vote();
         let last = self.log.last_log_id().map(|last| last.leader_id.term);
         let (applied, _) = self.state.position()?;
         let applied = applied.map(|applied| applied.leader_id.term);
         let term = [vote.map(|vote| vote.leader_id.term), last, applied].into_iter().flatten().max();
         let node = known.voters.get(&known.node_id).cloned().unwrap_or_default();
-        begin(&self.state, self.log, (known.node_id, node), term.unwrap_or_default() + TERMS).await?;
+        begin(
+            &self.state,
+            self.log,
+            (known.node_id, node),
+            first_term(term.unwrap_or_default(), first_index),
+        )
+        .await?;
         Ok(begun)
     }
 
@@ -200,6 +206,12 @@ impl StoppedNode {
     fn end(&self) -> u64 {
         self.log.last_log_id().map_or(0, |last| last.index + 1)
     }
+}
+
+/// Clients ignore a leader whose term is lower than one they have seen. Terms rise far more slowly than the index at which ids
+/// continue, so that index is also above the terms of every earlier cluster.
+fn first_term(last_known: u64, first_index: u64) -> u64 {
+    if last_known < first_index { first_index } else { last_known + TERMS }
 }
 
 /// Lets consensus begin after these tables, with one member.

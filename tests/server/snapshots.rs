@@ -115,6 +115,26 @@ async fn a_restored_cluster_has_the_same_jobs_and_its_own_snapshot_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn terms_and_ids_rise_when_a_newer_snapshot_is_restored_after_an_older_one() {
+    let cluster = Cluster::of(1).await;
+    submit(&cluster, vec![in_an_hour("first")]).await;
+    let older = save(&cluster, 0, false).await;
+    submit(&cluster, vec![in_an_hour("second")]).await;
+    let newer = save(&cluster, 0, false).await;
+    cluster.stop().await;
+
+    let mut last = (0, raftsman::domain::Position::MIN);
+    for (file, summary) in [&older, &newer, &older] {
+        let restored = restore(file.path(), summary, Missed::Skip).await;
+        let id = submit(&restored, vec![in_an_hour("new")]).await[0].parse().expect("a job id");
+        let term = restored.nodes[0].raft().metrics().term;
+        assert!(term > last.0 && id > last.1, "term {term} and id {id} follow {last:?}");
+        last = (term, id);
+        restored.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_of_the_past_runs_unless_asked_and_fencing_tokens_go_on_above_all() {
     let cluster = Cluster::of(1).await;
     let mut tracker = RawTracker::attach(cluster.channel(0).await, "trade", 1).await;

@@ -15,4 +15,4 @@ pub use restore::{RestoreError, Restored, restore};
 pub use save::{Chunks, SaveError};
 pub use stopped::{LookError, Stopped, look_at_stopped};
 
-pub use crate::machine::{Inventory, Missed, QueueContent, TableContent, Was};
+pub use crate::machine::{IdFloor, Inventory, Missed, QueueContent, TableContent, Was};

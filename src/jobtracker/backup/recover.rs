@@ -9,6 +9,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::domain::Timestamp;
+use crate::machine::IdFloor;
 use crate::store::anew::{AnewError, KnownCluster, StoppedNode};
 use crate::store::blocking;
 
@@ -83,8 +84,8 @@ impl Recovery {
     ///
     /// # Errors
     /// If the disk fails. It may be tried again.
-    pub async fn begin(self, now: Timestamp) -> Result<String, RecoverError> {
-        Ok(self.node.begin_anew(now).await?.cluster_id)
+    pub async fn begin(self, floor: impl Into<IdFloor>) -> Result<String, RecoverError> {
+        Ok(self.node.begin_anew(floor.into()).await?.cluster_id)
     }
 }
 

@@ -4,10 +4,9 @@ use std::fs::File;
 use std::path::Path;
 
 use super::file::{FileError, FileReader, Summary, all_rows};
-use crate::domain::Timestamp;
 use crate::jobtracker::NodeOptions;
 use crate::machine::level::NEWEST;
-use crate::machine::{Missed, Restore};
+use crate::machine::{IdFloor, Missed, Restore};
 use crate::store::Node;
 use crate::store::anew::{self, AnewError};
 
@@ -38,8 +37,9 @@ pub async fn restore(
     file: &Path,
     found: &Summary,
     options: &NodeOptions,
-    (now, missed): (Timestamp, Missed),
+    (floor, missed): (impl Into<IdFloor>, Missed),
 ) -> Result<Restored, RestoreError> {
+    let floor = floor.into();
     if found.head.feature_level > NEWEST {
         return Err(RestoreError::Level { is: found.head.feature_level });
     }
@@ -48,8 +48,8 @@ pub async fn restore(
         return Err(FileError::Whole.into());
     }
     let rows = (Box::new(all_rows(reader)) as anew::RowsToRestore, found.content.inventory.clone());
-    let mut work = Restore::new(now, missed);
-    let begun = anew::restore(&options.data_dir, node(options), rows, (found.head.term, now), |machine| {
+    let mut work = Restore::new(floor.now, missed);
+    let begun = anew::restore(&options.data_dir, node(options), rows, (found.head.term, floor), |machine| {
         work.go_on(machine)
     });
     let begun = begun.await?;

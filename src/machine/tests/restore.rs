@@ -8,8 +8,8 @@ use bytes::{Buf, Bytes};
 use super::memory_base::MemoryBase;
 use super::stories::SCRIPTS;
 use super::story;
-use crate::domain::{Millis, Timestamp};
-use crate::machine::{Inventory, Key, LogEntry, Machine, Missed, Restore, Tally, codec};
+use crate::domain::{Millis, Position, Timestamp};
+use crate::machine::{IdFloor, Inventory, Key, LogEntry, Machine, Missed, Restore, Tally, codec};
 
 /// How long after the last entry it is restored: much has fallen due.
 const LATER: Millis = Millis::from_secs(7);
@@ -31,7 +31,7 @@ fn restored(log: &[(u64, LogEntry)], missed: Missed) -> (Machine, Timestamp) {
     }
     let mut machine = Machine::open(on_disk(&mut old)).unwrap();
     let now = machine.now() + LATER;
-    machine.raise_ids(now).unwrap();
+    machine.raise_ids(now.into()).unwrap();
     let mut work = Restore::new(now, missed);
     while work.go_on(&mut machine).unwrap() {}
     (machine, now)
@@ -79,6 +79,52 @@ fn what_is_not_of_the_past_is_as_it_was() {
     let (new, _) = restored(&log, Missed::Skip);
     assert_eq!(inventory(&new), inventory(&old));
     assert_eq!(inventory(&new).queues["trade"].waiting, 3);
+}
+
+/// 2027-01-01T00:00:00Z.
+const SOME_DAY: Timestamp = Timestamp::from_millis(1_798_761_600_000);
+
+fn after(seconds: u64) -> Timestamp {
+    SOME_DAY + Millis::from_secs(seconds)
+}
+
+/// The state of a cluster that has applied entry `index` at this time.
+fn snapshot_at(index: u64, at: Timestamp) -> Machine {
+    let mut machine = Machine::open(Arc::new(MemoryBase::default())).unwrap();
+    machine.apply(index, &LogEntry { at, commands: Vec::new() }).unwrap();
+    machine
+}
+
+#[test]
+fn a_later_restore_starts_at_higher_ids_whichever_snapshot_it_uses() {
+    let from_older = snapshot_at(10, after(0)).raise_ids(after(3600).into()).unwrap();
+    let mut restored = snapshot_at(20, after(3000));
+    let from_newer = restored.raise_ids(after(3610).into()).unwrap();
+    restored.apply(500, &LogEntry { at: after(3615), commands: Vec::new() }).unwrap();
+    let from_restored = restored.raise_ids(after(3620).into()).unwrap();
+    let from_older_again = snapshot_at(10, after(0)).raise_ids(after(3630).into()).unwrap();
+    let starts = [from_older, from_newer, from_restored, from_older_again];
+    assert!(starts.is_sorted_by(|earlier, later| earlier + 100_000 <= *later), "{starts:?}");
+}
+
+#[test]
+fn ids_rise_above_the_snapshot_when_the_clock_is_behind() {
+    let mut machine = snapshot_at(10, after(0));
+    let first = machine.raise_ids(after(3600).into()).unwrap();
+    machine.apply(500, &LogEntry { at: after(3700), commands: Vec::new() }).unwrap();
+    assert!(machine.raise_ids(after(0).into()).unwrap() > first + 3600 * 10_000);
+}
+
+#[test]
+fn a_floor_raises_the_ids_of_this_and_later_restores_within_the_signed_range() {
+    let above_token = 1 << 62;
+    let mut machine = snapshot_at(10, after(0));
+    let index = machine.raise_ids(IdFloor { now: after(1), above_token }).unwrap();
+    assert!(Position::new(index + 1, 0).as_u64() > above_token);
+    assert!(machine.raise_ids(after(2).into()).unwrap() > index);
+    assert!(machine.raise_ids(IdFloor { now: after(3), above_token: 1 << 63 }).is_err());
+    let in_26_years = after(26 * 365 * 24 * 3600);
+    assert!(snapshot_at(10, after(0)).raise_ids(in_26_years.into()).is_ok());
 }
 
 /// Of all tables but what belongs to the cluster as a whole.
