@@ -95,6 +95,22 @@ impl Roster {
         order.into_iter().filter_map(|(_, session, free)| Some((session, free, kinds(session)?))).collect()
     }
 
+    /// The attached sessions of a group that take exactly these kinds, and so can replace each other.
+    pub fn pool<'a>(
+        &'a self,
+        group: &'a NodeGroup,
+        kinds: &'a BTreeSet<Kind>,
+    ) -> impl Iterator<Item = SessionId> + 'a {
+        self.of_group(group)
+            .filter(move |(_, tracker)| tracker.kinds() == Some(kinds))
+            .map(|(session, _)| session)
+    }
+
+    /// Slots of the session that proposals in flight have asked for.
+    pub fn asked_of(&self, session: SessionId) -> u32 {
+        self.trackers.get(&session).map_or(0, |tracker| tracker.asked)
+    }
+
     /// The sessions of a group.
     pub fn sessions(&self, group: &NodeGroup) -> impl Iterator<Item = SessionId> {
         self.of_group(group).map(|(session, _)| session)

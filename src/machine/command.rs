@@ -41,6 +41,7 @@ pub enum Command {
     TrackerOnline(TrackerOnline),
     TrackerOffline(TrackerOffline),
     Dispatch(Dispatch),
+    DispatchOnly(DispatchOnly),
     Return(Return),
     Complete(Complete),
     Reclaim(Reclaim),
@@ -262,6 +263,21 @@ pub struct TrackerOffline {
 pub struct Dispatch {
     pub session: SessionId,
     pub want: u32,
+}
+
+/// A [`Dispatch`] in a node group that has suspects: runs that lost their TaskTracker twice and may be what kills it.
+///
+/// It starts nothing on a session that executes a suspect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DispatchOnly {
+    pub dispatch: Dispatch,
+    pub only: RunClass,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RunClass {
+    Ordinary,
+    Suspect,
 }
 
 /// Executions that the TaskTracker gives back: to ready, no retry and no reclaim counted.

@@ -2,7 +2,7 @@
 
 use super::Command;
 use super::command::Update;
-use super::level::{AUDIT, FIRST, FORGET, ONCE, TOKENS};
+use super::level::{AUDIT, EXTENSIONS, FIRST, FORGET, ONCE, TOKENS};
 use super::token::SetToken;
 use crate::domain::AlarmRule;
 use crate::domain::extension::Extension;
@@ -92,6 +92,7 @@ command_table! {
     By              46   AUDIT   Request  Unneeded       No;
     Note            47   AUDIT   Request  Unneeded       Yes;
     Forget          48   FORGET  Drain    Unneeded       No;
+    DispatchOnly    60   EXTENSIONS Drain Unneeded       No;
 }
 
 /// The leader's admission queues, the most urgent first.

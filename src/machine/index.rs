@@ -8,6 +8,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::by_id::ById;
+use super::command::RunClass;
 use super::key::Key;
 use super::limits::PLAN_AHEAD_MIN;
 use super::row::{FeedbackRow, FeedbackState, LiveRun, LiveState, PeriodicRow, Rhythm, Row};
@@ -139,7 +140,8 @@ pub struct ReadyGroup {
     count: usize,
     /// Planned instants of periodic jobs that have not started, by the time at which they were due.
     instants: BTreeSet<(Timestamp, RunId)>,
-    suspects: BTreeSet<RunId>,
+    /// The suspects among `kinds`.
+    suspects: BTreeMap<Kind, BTreeSet<ReadyRank>>,
 }
 
 impl ReadyGroup {
@@ -175,11 +177,33 @@ impl ReadyGroup {
     /// How many runs of these kinds are dispatched before the first suspect, and whether there is one. No kind is all.
     pub fn before_suspect(&self, kinds: &BTreeSet<Kind>) -> (usize, bool) {
         let taken = || self.kinds.iter().filter(|(kind, _)| kinds.is_empty() || kinds.contains(*kind));
-        let is_suspect = |rank: &&ReadyRank| self.suspects.contains(&rank.2);
-        match taken().filter_map(|(_, ranks)| ranks.iter().find(is_suspect)).min() {
+        match self.first(kinds, RunClass::Suspect) {
             Some(first) => (taken().map(|(_, ranks)| ranks.range(..first).count()).sum(), true),
             None => (taken().map(|(_, ranks)| ranks.len()).sum(), false),
         }
+    }
+
+    /// The run of this class that a TaskTracker with these kinds would get first. No kind is all.
+    pub fn first(&self, kinds: &BTreeSet<Kind>, class: RunClass) -> Option<&ReadyRank> {
+        let taken = self.ranks(Some(class)).filter(|(kind, _)| kinds.is_empty() || kinds.contains(*kind));
+        taken.filter_map(|(_, mut ranks)| ranks.next()).min()
+    }
+
+    /// The number of ready suspects of each kind.
+    pub fn suspect_counts(&self) -> impl Iterator<Item = (&Kind, usize)> {
+        self.suspects.iter().map(|(kind, ranks)| (kind, ranks.len()))
+    }
+
+    /// The ready runs of each kind in the order of dispatch: all of them, or only those of one class.
+    pub(super) fn ranks(
+        &self,
+        only: Option<RunClass>,
+    ) -> impl Iterator<Item = (&Kind, impl Iterator<Item = &ReadyRank>)> {
+        let kinds = if only == Some(RunClass::Suspect) { &self.suspects } else { &self.kinds };
+        kinds.iter().map(move |(kind, ranks)| {
+            let skipped = self.suspects.get(kind).filter(|_| only == Some(RunClass::Ordinary));
+            (kind, ranks.iter().filter(move |rank| skipped.is_none_or(|skipped| !skipped.contains(rank))))
+        })
     }
 
     /// The ready runs of each kind, in the order of dispatch.
@@ -510,7 +534,11 @@ impl Indexes {
                     group.instants.insert((live.due, run));
                 }
                 if live.is_suspect() {
-                    group.suspects.insert(run);
+                    group.suspects.entry(live.kind.clone()).or_default().insert((
+                        live.priority,
+                        live.due,
+                        run,
+                    ));
                 }
                 if let Some(start_by) = live.may_start_by() {
                     self.start_by.insert((start_by, run));
@@ -584,8 +612,13 @@ impl Indexes {
         if live.is_fresh_instant() {
             group.instants.remove(&(live.due, run));
         }
-        if live.is_suspect() {
-            group.suspects.remove(&run);
+        if live.is_suspect()
+            && let Some(suspects) = group.suspects.get_mut(&live.kind)
+        {
+            suspects.remove(&(live.priority, live.due, run));
+            if suspects.is_empty() {
+                group.suspects.remove(&live.kind);
+            }
         }
         if ranks.is_empty() {
             group.kinds.remove(&live.kind);

@@ -11,6 +11,7 @@ use crate::domain::{
 };
 use crate::domain::{Backoff, DstRule, OnConflict, RepeatSchedule};
 use crate::machine::alarm::AlarmNews;
+use crate::machine::command::RunClass;
 use crate::machine::command::{
     AlarmChange, AlarmState, AlarmTold, Completion, ExecutionLines, FeedbackFailure, FeedbackWhich, JobPlan,
     JobRef, OfflineReason, OnJob, ReclaimReason, RequestKey, RetryOf, SkippedRange,
@@ -91,6 +92,13 @@ fn command(command: &Command) -> Value {
         }
         Command::Dispatch(asked) => {
             json!({"dispatch": {"session": text(asked.session), "want": asked.want}})
+        }
+        Command::DispatchOnly(asked) => {
+            let only = match asked.only {
+                RunClass::Ordinary => "ordinary",
+                RunClass::Suspect => "suspect",
+            };
+            json!({"dispatch": {"session": text(asked.dispatch.session), "want": asked.dispatch.want, "only": only}})
         }
         Command::Return(given) => json!({"return": {
             "executions": executions(&given.executions), "began": given.began,

@@ -142,12 +142,22 @@ impl Term {
         start: u64,
         running: &[ExecutionId],
     ) -> (u64, mpsc::Receiver<ToTracker>) {
+        self.hello_as("w1", group, start, running)
+    }
+
+    fn hello_as(
+        &mut self,
+        identity: &str,
+        group: &str,
+        start: u64,
+        running: &[ExecutionId],
+    ) -> (u64, mpsc::Receiver<ToTracker>) {
         let (outbox, inbox) = mpsc::channel(64);
         let stream = self.next_stream;
         self.next_stream += 1;
         let hello = Hello {
             node_group: NodeGroup::new(group).expect("a name"),
-            identity: Identity::new("w1").expect("a name"),
+            identity: Identity::new(identity).expect("a name"),
             start,
             stream_number: stream,
             capacity: 2,
@@ -397,4 +407,37 @@ fn what_was_taken_back_twice_runs_alone() {
     }
     term.submit("c");
     assert_eq!(pushed(&mut inbox), [], "it gets no company later either");
+}
+
+#[test]
+fn suspects_occupy_a_quarter_of_the_tasktrackers_and_other_runs_pass_them() {
+    let mut term = Term::begin();
+    term.ask(Command::RaiseLevel(RaiseLevel { to: level::EXTENSIONS }));
+    term.submit_all((0..8).map(|n| format!("suspect{n}")));
+    // Four TaskTrackers with two slots each take all eight runs and restart, twice.
+    let mut trackers: Vec<(u64, mpsc::Receiver<ToTracker>)> = Vec::new();
+    for start in 1..=3 {
+        trackers.drain(..).for_each(|(stream, _)| term.say(ToLeader::Detached { stream }));
+        trackers.extend((0..4).map(|n| term.hello_as(&format!("w{n}"), "g", start, &[])));
+        term.commit();
+    }
+    let mut pushes = |term: &mut Term| {
+        term.commit();
+        let mut pushes: Vec<_> =
+            trackers.iter_mut().map(|(stream, inbox)| (*stream, pushed(inbox))).collect();
+        pushes.retain(|(_, executions)| !executions.is_empty());
+        pushes
+    };
+    let counts =
+        |pushes: &[(u64, Vec<ExecutionId>)]| pushes.iter().map(|(_, it)| it.len()).collect::<Vec<_>>();
+    let suspects = pushes(&mut term);
+    assert_eq!(counts(&suspects), [1], "one of four TaskTrackers is quarantined");
+
+    term.submit_all((0..20).map(|n| format!("ordinary{n}")));
+    let ordinary = pushes(&mut term);
+    assert_eq!(counts(&ordinary), [2, 2, 2], "the other three are full");
+    assert!(ordinary.iter().all(|(stream, _)| *stream != suspects[0].0));
+
+    term.hear(suspects[0].0, success(suspects[0].1[0]));
+    assert_eq!(counts(&pushes(&mut term)), [1], "the next suspect runs alone");
 }

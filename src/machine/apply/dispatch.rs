@@ -8,14 +8,18 @@ use std::collections::BinaryHeap;
 use crate::domain::{ExecutionId, Identity, RunId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
-use crate::machine::command::Dispatch;
+use crate::machine::command::{Dispatch, RunClass};
 use crate::machine::index::ReadyGroup;
 use crate::machine::limits::CAPACITY_MAX;
 use crate::machine::queue::end;
 use crate::machine::reply::{Dispatched, Push, Refusal, Reply};
 use crate::machine::row::{LiveRun, LiveState, TrackerRow};
 
-pub(super) fn apply(change: &mut Change<'_>, dispatch: &Dispatch) -> Result<Reply, BaseError> {
+pub(super) fn apply(
+    change: &mut Change<'_>,
+    dispatch: &Dispatch,
+    only: Option<RunClass>,
+) -> Result<Reply, BaseError> {
     let session = dispatch.session;
     let Some((group, who, tracker)) = change.online(session)? else {
         return Ok(Reply::Refused(Refusal::UnknownSession(session)));
@@ -26,9 +30,12 @@ pub(super) fn apply(change: &mut Change<'_>, dispatch: &Dispatch) -> Result<Repl
     if change.indexes().is_paused(&group) {
         return Ok(Reply::Refused(Refusal::Paused(group)));
     }
-    let free = (tracker.slots() as usize).saturating_sub(change.indexes().executing_on(session));
+    let is_quarantined = only.is_some() && change.indexes().has_suspect(session);
+    let slots = if is_quarantined { 0 } else { tracker.slots() as usize };
+    let free = slots.saturating_sub(change.indexes().executing_on(session));
     let want = free.min(dispatch.want as usize).min(CAPACITY_MAX as usize);
-    let heads = change.indexes().ready(&group).map_or_else(Vec::new, |ready| heads(ready, &tracker, want));
+    let heads =
+        change.indexes().ready(&group).map_or_else(Vec::new, |ready| heads(ready, &tracker, want, only));
     change.read_runs_ahead(heads.iter().copied())?;
     let mut pushes = Vec::with_capacity(heads.len());
     for run in heads {
@@ -42,10 +49,10 @@ pub(super) fn apply(change: &mut Change<'_>, dispatch: &Dispatch) -> Result<Repl
 }
 
 /// The first `want` ready runs of the kinds that the TaskTracker takes, by priority, due, id.
-fn heads(ready: &ReadyGroup, tracker: &TrackerRow, want: usize) -> Vec<RunId> {
+fn heads(ready: &ReadyGroup, tracker: &TrackerRow, want: usize, only: Option<RunClass>) -> Vec<RunId> {
     let takes = |kind| tracker.kinds.is_empty() || tracker.kinds.contains(kind);
     let mut kinds: Vec<_> =
-        ready.kinds().filter(|(kind, _)| takes(kind)).map(|(_, ranks)| ranks.iter()).collect();
+        ready.ranks(only).filter(|(kind, _)| takes(kind)).map(|(_, ranks)| ranks).collect();
     let mut next: BinaryHeap<_> = kinds
         .iter_mut()
         .enumerate()

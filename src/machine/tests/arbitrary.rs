@@ -21,12 +21,12 @@ use crate::machine::audit::{
 };
 use crate::machine::command::{
     AlarmChange, AlarmState, AlarmTold, AlarmsTold, BizLog, By, Cancel, ClientOpen, Command, Complete,
-    Completion, DeleteGroup, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure,
-    FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, Forget, FreeTasks, GroupSample, JobPlan,
-    JobRef, JobTrackerSample, LogEntry, OfflineReason, OnJob, Once, PauseQueue, Plan, RaiseLevel, Reclaim,
-    ReclaimReason, RequestKey, ResumeQueue, Retry, RetryOf, Return, SetAlarms, SetLimits, SetSlots,
-    SilenceAlarm, SkippedRange, Stats, Stretch, Submit, Terminate, TrackerOffline, TrackerOnline,
-    TrackerSample, Undrain, Update,
+    Completion, DeleteGroup, Dispatch, DispatchOnly, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed,
+    FeedbackFailure, FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, Forget, FreeTasks,
+    GroupSample, JobPlan, JobRef, JobTrackerSample, LogEntry, OfflineReason, OnJob, Once, PauseQueue, Plan,
+    RaiseLevel, Reclaim, ReclaimReason, RequestKey, ResumeQueue, Retry, RetryOf, Return, RunClass, SetAlarms,
+    SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Stretch, Submit, Terminate, TrackerOffline,
+    TrackerOnline, TrackerSample, Undrain, Update,
 };
 use crate::machine::limits::Limits;
 use crate::machine::reply::{
@@ -578,6 +578,12 @@ pub(super) fn command() -> BoxedStrategy<Command> {
         (session(), offline_reason())
             .prop_map(|(session, reason)| Command::TrackerOffline(TrackerOffline { session, reason })),
         (session(), any::<u32>()).prop_map(|(session, want)| Command::Dispatch(Dispatch { session, want })),
+        (session(), any::<u32>(), prop_oneof![Just(RunClass::Ordinary), Just(RunClass::Suspect)]).prop_map(
+            |(session, want, only)| Command::DispatchOnly(DispatchOnly {
+                dispatch: Dispatch { session, want },
+                only
+            })
+        ),
     ];
     let rest = prop_oneof![
         (vec(execution(), 0..4), any::<bool>())

@@ -344,7 +344,8 @@ impl Model {
             Command::SetSlots(it) => self.set_slots(it),
             Command::TrackerOnline(online) => Reply::Online(self.online(online)),
             Command::TrackerOffline(offline) => self.offline(offline.session),
-            Command::Dispatch(dispatch) => self.dispatch(dispatch.session, dispatch.want),
+            Command::Dispatch(dispatch) => self.dispatch(dispatch.session, dispatch.want, None),
+            Command::DispatchOnly(it) => self.dispatch(it.dispatch.session, it.dispatch.want, Some(it.only)),
             Command::Return(it) => {
                 it.executions.iter().for_each(|execution| self.give_back(*execution, it.began));
                 Reply::Done

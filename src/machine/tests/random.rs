@@ -23,10 +23,10 @@ use crate::domain::{
 use crate::machine::alarm::{AlarmNews, AlarmReading};
 use crate::machine::command::{
     AlarmChange, AlarmState, AlarmTold, AlarmsTold, BizLog, By, Cancel, ClientOpen, Command, Complete,
-    Completion, DeleteGroup, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure,
-    FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, Forget, GroupSample, JobPlan, JobRef,
-    JobTrackerSample, LogEntry, OfflineReason, OnJob, Once, PauseQueue, Plan, RaiseLevel, Reclaim,
-    ReclaimReason, RequestKey, ResumeQueue, Retry, RetryOf, Return, SetAlarms, SetLimits, SetSlots,
+    Completion, DeleteGroup, Dispatch, DispatchOnly, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed,
+    FeedbackFailure, FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, Forget, GroupSample, JobPlan,
+    JobRef, JobTrackerSample, LogEntry, OfflineReason, OnJob, Once, PauseQueue, Plan, RaiseLevel, Reclaim,
+    ReclaimReason, RequestKey, ResumeQueue, Retry, RetryOf, Return, RunClass, SetAlarms, SetLimits, SetSlots,
     SilenceAlarm, SkippedRange, Stats, Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample,
     Undrain, Update,
 };
@@ -571,7 +571,16 @@ impl World {
     }
 
     fn dispatch(&mut self) -> Command {
-        Command::Dispatch(Dispatch { session: self.session(), want: self.chance.below(6) as u32 })
+        let dispatch = Dispatch { session: self.session(), want: self.chance.below(6) as u32 };
+        match dispatch.want {
+            3 if self.is_upgraded => {
+                Command::DispatchOnly(DispatchOnly { dispatch, only: RunClass::Ordinary })
+            }
+            5 if self.is_upgraded => {
+                Command::DispatchOnly(DispatchOnly { dispatch, only: RunClass::Suspect })
+            }
+            _ => Command::Dispatch(dispatch),
+        }
     }
 
     fn executing(&self) -> Vec<(ExecutionId, RunId)> {

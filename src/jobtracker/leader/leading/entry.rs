@@ -1,6 +1,6 @@
 //! What goes into the next entry: what gathered in the lanes, a tick if something is due, and dispatches that ride along.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -9,9 +9,9 @@ use super::proposal::{Closed, Origin, Proposed};
 use crate::dispatch::{Event, Intent, Ready};
 use crate::domain::{JobSpec, Kind, NodeGroup, SessionId, Timestamp};
 use crate::jobtracker::leader::door::Lane;
-use crate::machine::command::Dispatch;
+use crate::machine::command::{Dispatch, DispatchOnly, RunClass};
 use crate::machine::row::JobRow;
-use crate::machine::{BaseError, Command, LogEntry, Machine};
+use crate::machine::{BaseError, Command, LogEntry, Machine, level};
 
 /// Of so many runs that fall due together, the first ones are dispatched by the entry that says so, and the others by the next
 /// one: each may have to be read from disk while everything else waits.
@@ -116,35 +116,50 @@ impl Leading {
             return Vec::new();
         }
         let dirty = std::mem::take(&mut self.dirty);
-        let mut around_suspects = Vec::new();
-        let groups: BTreeMap<_, _> = {
+        self.settle_quarantine();
+        let mut suspects = Vec::new();
+        let mut with_suspects = BTreeSet::new();
+        let mut groups = BTreeMap::new();
+        {
             let machine = Arc::clone(&self.machine);
             let machine = machine.read();
             dirty.iter().for_each(|group| self.count_executing(now, &machine, group));
-            let mut groups = BTreeMap::new();
             for group in dirty {
-                let Some(ready) = self.estimate(&machine, &group) else { continue };
-                match machine.tables().indexes().ready(&group).filter(|ready| ready.has_suspects()) {
-                    Some(suspects) => {
-                        around_suspects.extend(self.dispatch_around_suspects(&machine, &group, suspects));
+                let Some(mut ready) = self.estimate(&machine, &group) else { continue };
+                if let Some(queue) = machine.tables().indexes().ready(&group).filter(|it| it.has_suspects()) {
+                    if machine.feature_level() < level::EXTENSIONS {
+                        suspects.extend(self.dispatch_around_suspects(&machine, &group, queue));
+                        continue;
                     }
-                    None => drop(groups.insert(group, ready)),
+                    if let Some(suspect) = self.quarantine(&machine, &group, queue) {
+                        suspects.push(suspect);
+                        self.count_executing(now, &machine, &group);
+                    }
+                    for (kind, count) in queue.suspect_counts() {
+                        ready.entry(kind.clone()).and_modify(|ready| *ready = ready.saturating_sub(count));
+                    }
+                    with_suspects.extend(self.dispatcher.roster().sessions(&group));
                 }
+                groups.insert(group, ready);
             }
-            groups
-        };
+        }
         let intents = self.dispatcher.step(now, Event::Ready { groups });
         let dispatch = |intent| match intent {
             Intent::Dispatch { session, want } => {
                 let origin = Origin::Dispatch { session, asked: want };
-                Some((Command::Dispatch(Dispatch { session, want }), origin))
+                let dispatch = Dispatch { session, want };
+                let command = match with_suspects.contains(&session) {
+                    true => Command::DispatchOnly(DispatchOnly { dispatch, only: RunClass::Ordinary }),
+                    false => Command::Dispatch(dispatch),
+                };
+                Some((command, origin))
             }
             Intent::Offline { .. }
             | Intent::Terminate { .. }
             | Intent::Reclaim { .. }
             | Intent::Look { .. } => None,
         };
-        around_suspects.into_iter().chain(intents.into_iter().filter_map(dispatch)).collect()
+        suspects.into_iter().chain(intents.into_iter().filter_map(dispatch)).collect()
     }
 
     /// The tables may be ahead of the replies that were seen here, so only they tell what is executing.
@@ -154,7 +169,9 @@ impl Leading {
             let indexes = machine.tables().indexes();
             let executing = indexes.executing_on(session);
             // What should run alone gets no more company.
-            let slots = if indexes.has_suspect(session) { 0 } else { indexes.slots(session) };
+            let is_quarantined =
+                indexes.has_suspect(session) || self.quarantining.get(group) == Some(&session);
+            let slots = if is_quarantined { 0 } else { indexes.slots(session) };
             self.dispatcher.step(now, Event::Counted { session, executing, slots });
         }
     }

@@ -55,6 +55,8 @@ pub(super) struct Leading {
     dirty: BTreeSet<NodeGroup>,
     /// Runs that entries in flight make ready.
     expected: BTreeMap<NodeGroup, Ready>,
+    /// The session of each group to which the dispatch of a suspect is in flight.
+    quarantining: BTreeMap<NodeGroup, SessionId>,
     ticking: bool,
     next_due: Option<Timestamp>,
     /// Something needs a plan.
@@ -91,6 +93,7 @@ impl Leading {
             unread: Vec::new(),
             dirty: BTreeSet::new(),
             expected: BTreeMap::new(),
+            quarantining: BTreeMap::new(),
             ticking: false,
             next_due: None,
             needs_plan: true,

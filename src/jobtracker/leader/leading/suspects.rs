@@ -1,18 +1,65 @@
-//! What was taken back twice runs alone: it may be what ends its TaskTrackers, and would take its neighbours along each time,
-//! until all of them are dead.
+//! Quarantine for suspects: runs that lost their TaskTracker twice and may be what kills it.
 //!
-//! A `Dispatch` starts what is first in the order, so the leader counts how many runs come before the first suspect: those go out as
-//! always, one dispatch at a time, and then the suspect by itself, to a TaskTracker that executes nothing. Where none is idle it goes
-//! to the one that executes least, so that nothing waits behind it; what runs there already is all the company that it gets.
+//! A TaskTracker that executes a suspect gets no further runs, so that a crash does not count against the same neighbours again.
+//! At most a quarter of the TaskTrackers that take the same kinds, and at least one, are quarantined at a time. Other suspects
+//! wait, and ordinary runs pass them.
+//!
+//! Below feature level 7 a dispatch cannot pass a suspect. The leader then dispatches up to the first suspect, one command at a
+//! time, and every TaskTracker may be quarantined.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Leading;
 use super::proposal::Origin;
-use crate::domain::{NodeGroup, SessionId};
-use crate::machine::command::Dispatch;
+use crate::domain::{Kind, NodeGroup, SessionId};
+use crate::machine::command::{Dispatch, DispatchOnly, RunClass};
 use crate::machine::{Command, Machine, ReadyGroup};
 
+/// One in this many TaskTrackers may be quarantined.
+const QUARANTINE_SHARE: usize = 4;
+
 impl Leading {
-    /// The next dispatch of a group that has a suspect; the one after it follows when this one is applied.
+    /// Starts the group's next suspect if it is first in the queue and the quarantine has room. It goes to the TaskTracker that
+    /// executes least.
+    pub(super) fn quarantine(
+        &mut self,
+        machine: &Machine,
+        group: &NodeGroup,
+        ready: &ReadyGroup,
+    ) -> Option<(Command, Origin)> {
+        // One at a time, since the tables count a quarantined session only after its dispatch is applied.
+        if self.quarantining.contains_key(group) {
+            return None;
+        }
+        let (roster, indexes) = (self.dispatcher.roster(), machine.tables().indexes());
+        let may_start = |kinds: &BTreeSet<Kind>| {
+            let pool: Vec<SessionId> = roster.pool(group, kinds).collect();
+            let quarantined = pool.iter().filter(|session| indexes.has_suspect(**session)).count();
+            quarantined < (pool.len() / QUARANTINE_SHARE).max(1)
+                && ready.first(kinds, RunClass::Suspect).is_some_and(|suspect| {
+                    ready.first(kinds, RunClass::Ordinary).is_none_or(|ordinary| suspect < ordinary)
+                })
+        };
+        let mut pools = BTreeMap::new();
+        let load = |session| indexes.executing_on(session) + roster.asked_of(session) as usize;
+        let (session, ..) = roster
+            .free_trackers(group)
+            .into_iter()
+            .filter(|(_, _, kinds)| *pools.entry(*kinds).or_insert_with(|| may_start(kinds)))
+            .min_by_key(|(session, ..)| load(*session))?;
+        self.dispatcher.ask(session, 1);
+        self.quarantining.insert(group.clone(), session);
+        let dispatch = DispatchOnly { dispatch: Dispatch { session, want: 1 }, only: RunClass::Suspect };
+        Some((Command::DispatchOnly(dispatch), Origin::Dispatch { session, asked: 1 }))
+    }
+
+    /// Forgets the suspects whose dispatch is no longer in flight.
+    pub(super) fn settle_quarantine(&mut self) {
+        let roster = self.dispatcher.roster();
+        self.quarantining.retain(|_, session| roster.asked_of(*session) > 0);
+    }
+
+    /// Below feature level 7, the next dispatch of a group that has a suspect; the one after it follows when this one is applied.
     pub(super) fn dispatch_around_suspects(
         &mut self,
         machine: &Machine,

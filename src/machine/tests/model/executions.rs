@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Model, Rhythm, Run, State, Tracker, given_up};
 use crate::domain::{Action, ExecutionId, Millis, RunId, SessionId, Timestamp};
-use crate::machine::command::{Completion, ReclaimReason};
+use crate::machine::command::{Completion, ReclaimReason, RunClass};
 use crate::machine::reply::{CompleteAnswer, Dispatched, Push, Refusal, Reply};
 use crate::machine::row::{Fate, SkipReason};
 
@@ -23,7 +23,7 @@ impl Model {
         executions
     }
 
-    pub(super) fn dispatch(&mut self, session: SessionId, want: u32) -> Reply {
+    pub(super) fn dispatch(&mut self, session: SessionId, want: u32, only: Option<RunClass>) -> Reply {
         let online = |tracker: &&Tracker| tracker.session == session && tracker.online;
         let Some(group) =
             self.trackers.iter().find(|(_, it)| online(it)).map(|((group, _), _)| group.clone())
@@ -41,11 +41,16 @@ impl Model {
         }
         let free = (tracker.slots.unwrap_or(tracker.capacity) as usize)
             .saturating_sub(self.executions_of(session).len());
+        let class = |run: &Run| if run.reclaims >= 2 { RunClass::Suspect } else { RunClass::Ordinary };
+        let is_quarantined = self.jobs.values().flat_map(|job| job.runs.values()).any(|run| {
+            run.execution().is_some_and(|(_, on)| on == session) && class(run) == RunClass::Suspect
+        });
+        let may_start = |run: &Run| only.is_none_or(|only| !is_quarantined && class(run) == only);
         let mut ready: Vec<(i32, Timestamp, RunId)> = Vec::new();
         for (job, it) in &self.jobs {
             for (number, run) in it.runs.iter().filter(|(_, run)| run.state == State::Ready) {
                 let takes = tracker.kinds.is_empty() || tracker.kinds.contains(&run.spec.kind);
-                if takes && run.group == group {
+                if takes && run.group == group && may_start(run) {
                     ready.push((run.spec.priority, run.due, RunId { job: *job, number: *number }));
                 }
             }
