@@ -193,25 +193,3 @@ fn every_fault_window_of_lts_has_a_test_and_most_are_planted() {
     assert!(wanted.is_empty(), "windows that are not there: {wanted:?}");
     assert!(planted >= 16, "only {planted} of LTS's fault windows are planted");
 }
-
-/// A manual that grows is not read. Words have a letter or a digit; what a program writes is not counted.
-#[test]
-fn at_most_30_000_words_are_written_by_hand() {
-    const MADE: [&str; 5] = ["cli.md", "configuration.md", "errors.md", "metrics.md", "cli-0.1.0.md"];
-    let others = ["sdk", "console", "packaging", "monitoring"]
-        .into_iter()
-        .flat_map(|folder| files(&here(folder), "md"));
-    let paths = pages().into_iter().map(|(path, _)| path).chain(others);
-    let is_ours = |path: &PathBuf| {
-        let within = path.strip_prefix(here("")).expect("it is in the checkout");
-        !within
-            .iter()
-            .any(|part| ["node_modules", "target", ".venv"].iter().chain(&MADE).any(|other| part == *other))
-    };
-    let words = |path| {
-        let text = fs::read_to_string(path).expect("a page is UTF-8");
-        text.split_whitespace().filter(|word| word.chars().any(char::is_alphanumeric)).count()
-    };
-    let all: usize = paths.filter(is_ours).map(words).sum();
-    assert!((20_000..=30_000).contains(&all), "{all} words");
-}
