@@ -50,7 +50,7 @@ impl Batches {
     }
 
     async fn send_or_save(&self, jobs: Vec<pb::Job>, keeper: &Keeper) -> Result<Vec<Answer>, ClientError> {
-        if !keeper.is_drained().await {
+        if !keeper.may_send(&jobs).await {
             return keeper.keep(jobs, None, None).await;
         }
         match self.send(&jobs, Some(keeper)).await {

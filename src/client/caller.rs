@@ -76,6 +76,20 @@ impl Caller {
         &self,
         whom: Whom,
         deadline: Instant,
+        call: impl FnMut(Via) -> Calling,
+    ) -> Result<T, ClientError>
+    where
+        Calling: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.call_until(whom, deadline, None, call).await
+    }
+
+    /// The same, except that the reason `gives_up_on` ends the retries at once.
+    pub(super) async fn call_until<T, Calling>(
+        &self,
+        whom: Whom,
+        deadline: Instant,
+        gives_up_on: Option<Reason>,
         mut call: impl FnMut(Via) -> Calling,
     ) -> Result<T, ClientError>
     where
@@ -96,7 +110,7 @@ impl Caller {
             }
             maybe_done |= fault.certainty == Certainty::Unknown;
             let pause = fault.retry_after.unwrap_or_else(|| backoff.next_delay());
-            if Instant::now() + pause >= deadline {
+            if Instant::now() + pause >= deadline || gives_up_on == Some(fault.reason) {
                 return Err(if maybe_done {
                     ClientError::Unknown(fault)
                 } else {

@@ -42,6 +42,8 @@ pub(super) struct Cluster {
     pub(super) whims: VecDeque<Whim>,
     /// It has no leader: nothing is done.
     pub(super) away: bool,
+    /// Requests with a job of this node group get BUSY.
+    pub(super) full_group: Option<String>,
     /// The sessions up to this one have expired.
     pub(super) expired: u64,
     ended: pb::WaitResponse,
@@ -105,6 +107,9 @@ impl JobService for FakeJobs {
             cluster.submits += 1;
             if cluster.away {
                 return Err(Fault::not_applied(Reason::NoLeader, "nobody leads").into());
+            }
+            if request.get_ref().jobs.iter().any(|job| Some(&job.node_group) == cluster.full_group.as_ref()) {
+                return Err(Fault::not_applied(Reason::Busy, "the node group is full").into());
             }
             let of = request.get_ref().idempotency.as_ref().map(|by| by.client_id.clone());
             if (1..=cluster.expired).any(|client| of == Some(format!("{client}.0"))) {

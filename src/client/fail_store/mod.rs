@@ -1,7 +1,7 @@
 //! The FailStore of a JobClient: what no JobTracker answers for is saved in a directory, and sent as soon as one does.
 //!
 //! A submission counts as saved when it is on disk. What is saved keeps its order: as long as something waits, what is
-//! submitted after it waits behind it. It goes in batches, each under a key that is on disk before the batch leaves and
+//! submitted after it waits behind it, except that a node group which gets BUSY holds up only itself. It goes in batches, each under a key that is on disk before the batch leaves and
 //! that never changes, so that a batch that was done without an answer, before the client died or after, is done once.
 //! What the cluster refuses, and what it can no longer tell about, is kept as a dead letter until a person looks at it.
 
@@ -13,7 +13,7 @@ mod shelf;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -213,6 +213,8 @@ struct Shared {
     stats: watch::Sender<FailStoreStats>,
     /// The last try found nobody: what comes now need not try first.
     away: AtomicBool,
+    /// The held node groups, while nothing of any other group waits.
+    only_held: Mutex<Option<BTreeSet<String>>>,
     save_after: Duration,
     on_dead_letter: Option<Handler>,
     tally: Arc<Tally>,
@@ -245,7 +247,8 @@ impl Keeper {
         let stats = watch::Sender::new(shelf.stats());
         let books = Mutex::new(Books { shelf, fates: BTreeMap::new() });
         let away = AtomicBool::new(false);
-        Ok(Keeper(Arc::new(Shared { books, stats, away, save_after, on_dead_letter, tally })))
+        let only_held = Mutex::new(None);
+        Ok(Keeper(Arc::new(Shared { books, stats, away, only_held, save_after, on_dead_letter, tally })))
     }
 
     pub(super) fn stats(&self) -> FailStoreStats {
@@ -256,17 +259,25 @@ impl Keeper {
         self.0.save_after
     }
 
-    /// Waits for what was saved before, a while; whether all of it is sent, so that what comes now may be sent too.
-    pub(super) async fn is_drained(&self) -> bool {
-        if self.stats().waiting_jobs == 0 {
-            return true;
+    /// Whether these jobs may be sent without overtaking saved ones. Waits a while for the saved ones to be sent.
+    pub(super) async fn may_send(&self, jobs: &[pb::Job]) -> bool {
+        let decide = |stats: &FailStoreStats| {
+            if stats.waiting_jobs == 0 {
+                return Some(true);
+            }
+            let only_held = self.0.only_held.lock();
+            only_held.as_ref().map(|held| jobs.iter().all(|job| !held.contains(&job.node_group)))
+        };
+        let mut decision = decide(&self.stats());
+        if decision.is_none() && !self.0.away.load(Ordering::Relaxed) {
+            let mut stats = self.0.stats.subscribe();
+            let decided = stats.wait_for(|stats| {
+                decision = decide(stats);
+                decision.is_some()
+            });
+            let _ = tokio::time::timeout(self.0.save_after, decided).await;
         }
-        if self.0.away.load(Ordering::Relaxed) {
-            return false;
-        }
-        let mut stats = self.0.stats.subscribe();
-        let drained = stats.wait_for(|stats| stats.waiting_jobs == 0);
-        tokio::time::timeout(self.0.save_after, drained).await.is_ok()
+        decision.unwrap_or(false)
     }
 
     /// Waits until all that waits is sent.
@@ -289,13 +300,18 @@ impl Keeper {
         let certain = tried.is_none();
         let count = jobs.len();
         let saved = self.on_books(move |books| {
-            let number = books.shelf.keep(jobs, tried, SystemClock.wall())?;
-            Ok((0..count).map(|index| Answer::Saved(books.promise(number, index))).collect())
+            let places = books.shelf.keep(jobs, tried, SystemClock.wall())?;
+            Ok(places
+                .into_iter()
+                .map(|(number, index)| Answer::Saved(books.promise(number, index)))
+                .collect())
         });
         let saved: Result<Vec<Answer>, ShelfError> = saved.await;
         match &saved {
             Ok(_) => {
-                self.0.away.store(true, Ordering::Relaxed);
+                if cause.as_ref().is_some_and(|cause| cause.reason != Reason::Busy) {
+                    self.0.away.store(true, Ordering::Relaxed);
+                }
                 Tally::add(&self.0.tally.fail_store, count);
             }
             Err(error) => tracing::error!(%error, jobs = count, "a submission could not be saved"),
@@ -324,6 +340,7 @@ impl Keeper {
         let done = tokio::task::spawn_blocking(move || {
             let mut books = shared.books.lock();
             let done = work(&mut books);
+            *shared.only_held.lock() = books.shelf.only_held().cloned();
             shared.stats.send_replace(books.shelf.stats());
             done
         });

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::shelf::Head;
 use super::{DeadLetter, Keeper};
 use crate::client::ClientError;
 use crate::client::batches::{Submitted, each_answer};
-use crate::client::caller::Caller;
+use crate::client::caller::{Caller, Whom};
 use crate::client::counters::Tally;
 use crate::client::handle::refusal;
 use crate::client::sequences::Sequences;
@@ -29,6 +31,11 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 enum Later {
     #[error("{0}")]
     Cluster(Fault),
+    /// Only the node groups of the request have to wait.
+    #[error("{0}")]
+    Busy(Fault),
+    #[error("every waiting job belongs to a busy node group")]
+    AllHeld,
     #[error("{0}")]
     Store(#[from] FailStoreError),
 }
@@ -36,19 +43,31 @@ enum Later {
 /// Sends what is saved until the client is dropped.
 pub(in crate::client) async fn replay(keeper: Keeper, caller: Arc<Caller>, sequences: Arc<Sequences>) {
     let mut stats = keeper.0.stats.subscribe();
+    // When the held node groups are tried again.
+    let mut release_at: Option<Instant> = None;
     // The store lives in the keeper.
     while stats.wait_for(|stats| stats.waiting_jobs > 0).await.is_ok() {
         // Somebody is there; the call itself follows the leader.
         caller.link.target().await;
+        if release_at.take_if(|at| *at <= Instant::now()).is_some() {
+            keeper.on_books(|books| books.shelf.release()).await;
+        }
         match keeper.send_next(&caller, &sequences).await {
             Ok(()) => keeper.0.away.store(false, Ordering::Relaxed),
+            Err(Later::Busy(fault)) => {
+                keeper.0.away.store(false, Ordering::Relaxed);
+                tracing::info!(why = %fault, "saved jobs of a busy node group are held; other groups continue");
+                release_at.get_or_insert(Instant::now() + fault.retry_after.unwrap_or(PAUSE).min(PAUSE_MAX));
+            }
+            Err(Later::AllHeld) => {
+                let saved_more = stats.wait_for(|_| keeper.0.only_held.lock().is_none());
+                let _ =
+                    tokio::time::timeout_at(*release_at.get_or_insert_with(Instant::now), saved_more).await;
+            }
             Err(later) => {
                 keeper.0.away.store(true, Ordering::Relaxed);
                 tracing::info!(why = %later, "what is saved in the failstore waits on");
-                let named = match &later {
-                    Later::Cluster(fault) => fault.retry_after,
-                    Later::Store(_) => None,
-                };
+                let named = if let Later::Cluster(fault) = &later { fault.retry_after } else { None };
                 caller.pause(named.unwrap_or(PAUSE).min(PAUSE_MAX)).await;
             }
         }
@@ -57,7 +76,9 @@ pub(in crate::client) async fn replay(keeper: Keeper, caller: Arc<Caller>, seque
 
 impl Keeper {
     async fn send_next(&self, caller: &Caller, sequences: &Sequences) -> Result<(), Later> {
-        let Some(head) = self.on_books(|books| books.shelf.head()).await? else { return Ok(()) };
+        let Some(head) = self.on_books(|books| books.shelf.next_request()).await? else {
+            return Err(Later::AllHeld);
+        };
         let fresh = planted::is(Bug::ReplayUnderANewKey);
         let (head, key) = match head.key.clone().filter(|_| !fresh) {
             Some(key) => (head, key),
@@ -70,13 +91,13 @@ impl Keeper {
             let request = pb::SubmitRequest { jobs: head.jobs.clone(), idempotency: Some(key.clone()) };
             async move { JobServiceClient::new(via).submit(request).await }
         };
-        let response = caller.call(caller.deadline(), call).await;
+        let response = caller.call_until(Whom::Leader, caller.deadline(), Some(Reason::Busy), call).await;
         match response.and_then(|response| each_answer(response, head.jobs.len())) {
             Ok(answers) => self.settle(head, answers.into_iter().map(Ok).collect(), false).await,
             // The session that was to be used is gone, and nothing was done in it: another one will do.
             Err(ClientError::Refused(fault)) if fault.reason == Reason::ClientUnknown && head.certain => {
                 sequences.forget(&key.client_id).await;
-                self.on_books(|books| books.shelf.unmark()).await?;
+                self.on_books(move |books| books.shelf.drop_key(&head)).await?;
                 Err(Later::Cluster(fault))
             }
             // Nobody can say any more what became of an earlier try.
@@ -86,6 +107,10 @@ impl Keeper {
             Err(ClientError::Refused(fault)) => self.settle_all(head, fault, false).await,
             Err(ClientError::Unknown(fault)) if !fault.reason.is_retryable() => {
                 self.settle_all(head, fault, true).await
+            }
+            Err(ClientError::NotDone(fault)) if fault.reason == Reason::Busy => {
+                self.on_books(move |books| books.shelf.hold(&head)).await?;
+                Err(Later::Busy(fault))
             }
             Err(error) => {
                 if error.is_unknown() {

@@ -1,7 +1,7 @@
 //! The FailStore's books: which submissions wait, what goes next and under which key, what cannot be sent any more.
 //! Everything is written, and synced, before the method that says so returns. No sockets, no tasks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -43,6 +43,16 @@ pub(super) struct Shelf {
     marked: Option<u64>,
     /// The mark was made by this process, and nothing that left under its key may have been done.
     certain: bool,
+    held: Held,
+}
+
+/// The node groups that got BUSY. While there are any, the submissions of other groups are sent one at a time.
+#[derive(Debug, Default)]
+struct Held {
+    is_active: bool,
+    groups: BTreeSet<String>,
+    /// Every waiting submission below this number has a job of a held group.
+    scanned: u64,
 }
 
 /// What goes next: one request.
@@ -57,6 +67,8 @@ pub(super) struct Head {
     pub(super) certain: bool,
     /// The last record of it.
     through: u64,
+    /// It is one submission that overtakes held ones, and its key is stored in its own record.
+    overtakes: bool,
 }
 
 impl Head {
@@ -80,6 +92,7 @@ impl Shelf {
             dead_letters: 0,
             marked: None,
             certain: false,
+            held: Held::default(),
         };
         for (number, record) in shelf.store.live() {
             let place = Place::of(number);
@@ -107,7 +120,9 @@ impl Shelf {
         }
     }
 
-    /// Keeps the jobs of one call, under `tried` if they may have been done under it; returns their number.
+    /// Keeps the jobs of one call, under `tried` if they may have been done under it. Returns each job's submission and index.
+    ///
+    /// Jobs that were not tried become a new submission wherever the node group changes, so that one group can be held alone.
     ///
     /// # Errors
     /// Nothing is kept if there is no room. After an error of the disk it is not known whether it is kept.
@@ -116,32 +131,109 @@ impl Shelf {
         jobs: Vec<pb::Job>,
         tried: Option<pb::Idempotency>,
         now: Timestamp,
-    ) -> Result<u64, ShelfError> {
-        let count = jobs.len();
-        let number = numbered(self.next, &jobs);
-        let kept = Kept { jobs, saved_at: now.as_millis(), tried };
-        let record: Bytes = kept.encode_to_vec().into();
+    ) -> Result<Vec<(u64, usize)>, ShelfError> {
+        let first = numbered(self.next, &jobs);
+        let parts = jobs.chunk_by(|one, next| tried.is_some() || one.node_group == next.node_group);
+        let (mut records, mut places) = (Vec::<(u64, Bytes)>::new(), Vec::new());
+        for (number, part) in (first..).zip(parts) {
+            let kept = Kept { jobs: part.to_vec(), saved_at: now.as_millis(), tried: tried.clone() };
+            records.push((Place::Kept(number).number(), kept.encode_to_vec().into()));
+            places.extend((0..part.len()).map(|index| (number, index)));
+        }
+        let added: usize = records.iter().map(|(_, record)| record.len()).sum();
         let (jobs, bytes) = (self.waiting_jobs + self.dead_letters, self.store.bytes());
-        if jobs + count > self.jobs_max || bytes + record.len() > self.bytes_max {
+        if jobs + places.len() > self.jobs_max || bytes + added > self.bytes_max {
             let (jobs_max, bytes_max) = (self.jobs_max, self.bytes_max);
             return Err(ShelfError::Full { jobs, bytes, jobs_max, bytes_max });
         }
-        let place = Place::Kept(number).number();
-        if let Err(error) = self.store.put(vec![(place, record)]).and_then(|()| self.store.sync()) {
+        let numbers: Vec<u64> = records.iter().map(|(number, _)| *number).collect();
+        if let Err(error) = self.store.put(records).and_then(|()| self.store.sync()) {
             // The caller hears that it was not kept, so it should not be sent; if the disk does not even take this, the
             // caller's answer is the honest one: unknown.
-            let _ = self.store.forget([place]);
+            let _ = self.store.forget(numbers);
             return Err(error.into());
         }
-        self.next = self.next.max(number + 1);
-        self.waiting_jobs += count;
-        Ok(number)
+        self.next = self.next.max(first + numbers.len() as u64);
+        self.waiting_jobs += places.len();
+        Ok(places)
+    }
+
+    /// The next request: the oldest submissions or, while node groups are held, the oldest one of any other group.
+    pub(super) fn next_request(&mut self) -> Result<Option<Head>, FailStoreError> {
+        if !self.held.is_active {
+            return self.head();
+        }
+        for (number, record) in self.store.live_from(Place::Kept(self.held.scanned).number()) {
+            let submission = match Place::of(number) {
+                Place::Kept(submission) => submission,
+                Place::Mark(_) => continue,
+                Place::Dead(_) => break,
+            };
+            let Kept { jobs, saved_at, tried } = read(&self.path, number, record)?;
+            let is_marked = self.marked.is_some_and(|last| submission <= last);
+            if !is_marked && jobs.iter().all(|job| !self.held.groups.contains(&job.node_group)) {
+                let (submissions, certain) = (vec![(submission, saved_at, jobs.len())], tried.is_none());
+                return Ok(Some(Head {
+                    submissions,
+                    jobs,
+                    key: tried,
+                    certain,
+                    through: number,
+                    overtakes: true,
+                }));
+            }
+            // Later jobs of its other groups must not overtake it either.
+            self.held.groups.extend(jobs.into_iter().map(|job| job.node_group));
+            self.held.scanned = submission + 1;
+        }
+        self.held.scanned = self.next;
+        Ok(None)
+    }
+
+    /// `head` got BUSY. Its node group is held until [`Shelf::release`]; of several, each is tried on its own first.
+    pub(super) fn hold(&mut self, head: &Head) -> Result<(), FailStoreError> {
+        self.held.is_active = true;
+        if head.submissions.len() == 1
+            || head.jobs.windows(2).all(|two| two[0].node_group == two[1].node_group)
+        {
+            self.held.groups.extend(head.jobs.iter().map(|job| job.node_group.clone()));
+        }
+        // The key would leave the session's window while other groups are sent.
+        if head.certain { self.drop_key(head) } else { Ok(()) }
+    }
+
+    pub(super) fn release(&mut self) {
+        self.held = Held::default();
+    }
+
+    /// The held node groups, if no submission of another group waits.
+    pub(super) fn only_held(&self) -> Option<&BTreeSet<String>> {
+        (self.held.is_active && self.held.scanned >= self.next).then_some(&self.held.groups)
+    }
+
+    /// Forgets the key of `head`, under which surely nothing was done.
+    pub(super) fn drop_key(&mut self, head: &Head) -> Result<(), FailStoreError> {
+        if head.overtakes { self.put_key(head, None) } else { self.unmark() }
+    }
+
+    /// Rewrites the record of a head that overtakes others.
+    fn put_key(&mut self, head: &Head, tried: Option<pb::Idempotency>) -> Result<(), FailStoreError> {
+        let saved_at = head.submissions.first().map_or(0, |(_, saved_at, _)| *saved_at);
+        let kept = Kept { jobs: head.jobs.clone(), saved_at, tried };
+        self.store.put(vec![(head.through, kept.encode_to_vec().into())])?;
+        self.store.sync()
     }
 
     /// What goes next: what was tried goes alone, as it was; what was not goes together, in order.
     pub(super) fn head(&self) -> Result<Option<Head>, FailStoreError> {
-        let mut head =
-            Head { submissions: Vec::new(), jobs: Vec::new(), key: None, certain: true, through: 0 };
+        let mut head = Head {
+            submissions: Vec::new(),
+            jobs: Vec::new(),
+            key: None,
+            certain: true,
+            through: 0,
+            overtakes: false,
+        };
         let mut bytes = 0;
         for (number, record) in self.store.live() {
             let Place::Kept(submission) = Place::of(number) else {
@@ -172,6 +264,11 @@ impl Shelf {
 
     /// Writes down that `head` goes under `key`. It may leave when this returns.
     pub(super) fn mark(&mut self, head: &mut Head, key: pb::Idempotency) -> Result<(), FailStoreError> {
+        if head.overtakes {
+            self.put_key(head, Some(key.clone()))?;
+            head.key = Some(key);
+            return Ok(());
+        }
         let Some((last, ..)) = head.submissions.last().copied() else { return Ok(()) };
         let place = Place::Mark(last).number();
         self.store.put(vec![(place, Mark { key: Some(key.clone()) }.encode_to_vec().into())])?;
@@ -217,11 +314,16 @@ impl Shelf {
         if !records.is_empty() {
             self.store.put(records)?;
         }
-        self.store.forget_through(head.through)?;
+        match head.overtakes {
+            true => self.store.forget([head.through])?,
+            false => self.store.forget_through(head.through)?,
+        }
         self.store.sync()?;
         self.waiting_jobs -= head.jobs.len();
         self.dead_letters += letters.len();
-        (self.marked, self.certain) = (None, false);
+        if !head.overtakes {
+            (self.marked, self.certain) = (None, false);
+        }
         Ok(letters)
     }
 

@@ -278,3 +278,31 @@ async fn what_was_answered_as_saved_survives_a_kill() {
     let mut starts = sent.split(|task_id| task_id == "t0").skip(1);
     assert!(starts.all(|of_one| of_one.iter().zip(1..).all(|(task_id, n)| *task_id == format!("t{n}"))));
 }
+
+#[tokio::test]
+async fn a_full_node_group_holds_up_only_its_own_jobs() {
+    let directory = tempfile::tempdir().unwrap();
+    let (node, jobs) = leader().await;
+    jobs.0.lock().away = true;
+    jobs.0.lock().full_group = Some("full".into());
+    let client = client_of(&node, FailStoreOptions::at(directory.path()));
+    let submit = async |client: &JobClient, group: &str, task_id: &str| {
+        client.submit_raw("k", "1").node_group(group).task_id(task_id).await.expect("it is accepted or saved")
+    };
+    // The first two travel in one batch.
+    tokio::join!(submit(&client, "full", "f1"), submit(&client, "free", "a"));
+    submit(&client, "full", "f2").await;
+    let last = submit(&client, "free", "b").await;
+    jobs.0.lock().away = false;
+    last.sent().await.expect("it overtakes the full group");
+    assert_eq!(task_ids(&jobs), ["a", "b"]);
+
+    drop((last, client));
+    let client = reopened(&node, directory.path()).await;
+    submit(&client, "free", "c").await.sent().await.expect("it overtakes after a restart too");
+    let last = submit(&client, "full", "f3").await;
+    assert_eq!(last.outcome(), SubmitOutcome::SavedLocally);
+    jobs.0.lock().full_group = None;
+    last.sent().await.expect("the group has room again");
+    assert_eq!(task_ids(&jobs), ["a", "b", "c", "f1", "f2", "f3"]);
+}
