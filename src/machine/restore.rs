@@ -76,7 +76,7 @@ impl Machine {
             scheduled(floor.now)
         } else {
             let unknown = entries_in(floor.now.since(meta.now)).saturating_add(entries_in(CLOCK_ERROR_MAX));
-            known.saturating_add(unknown).max(scheduled(floor.now.max(meta.now)))
+            known.saturating_add(unknown).max(scheduled(floor.now))
         };
         let index = index.max(Position::from_u64(floor.above_token).index());
         if index >= INDEX_MAX {

@@ -349,11 +349,13 @@ impl World {
         }
         let mut first = Machine::open(Arc::new(NoBase)).unwrap();
         for (index, entry) in &self.log {
-            let commands = entry
-                .commands
-                .iter()
-                .filter(|command| !matches!(command, Command::RaiseLevel(_) | Command::Forget(_)));
-            first.apply(*index, &LogEntry { at: entry.at, commands: commands.cloned().collect() }).unwrap();
+            let commands = entry.commands.iter().filter_map(|command| match command {
+                Command::RaiseLevel(_) => None,
+                // It is one more pass of retention cleanup.
+                Command::Forget(_) => Some(Command::Expire),
+                other => Some(other.clone()),
+            });
+            first.apply(*index, &LogEntry { at: entry.at, commands: commands.collect() }).unwrap();
         }
         assert_eq!(rows(&self.memory), rows(&first));
     }

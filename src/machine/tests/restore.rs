@@ -31,7 +31,8 @@ fn restored(log: &[(u64, LogEntry)], missed: Missed) -> (Machine, Timestamp) {
     }
     let mut machine = Machine::open(on_disk(&mut old)).unwrap();
     let now = machine.now() + LATER;
-    machine.raise_ids(now.into()).unwrap();
+    // One story ends in the year 9999, when no ids are left.
+    machine.raise_ids(now.min(SOME_DAY).into()).unwrap();
     let mut work = Restore::new(now, missed);
     while work.go_on(&mut machine).unwrap() {}
     (machine, now)
