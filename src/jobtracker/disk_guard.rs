@@ -1,6 +1,11 @@
 //! Looks how full the disk is, whatever else is looked at and how often: submits are refused before the log finds no room.
+//!
+//! The leader also polls the other voters. One full follower only raises an alarm, but when no majority has space left, the next
+//! full disk would stop the cluster, so submits are rejected then too.
 
 use std::time::Duration;
+
+use futures_util::future::join_all;
 
 use super::JobTracker;
 
@@ -25,5 +30,19 @@ pub(super) async fn watch(tracker: JobTracker) {
                 told = true;
             }
         }
+        let is_low = tracker.leader().is_some() && quorum_is_low(&tracker).await;
+        tracker.set_quorum_disk_low(is_low);
     }
+}
+
+/// Whether the voters that respond and have space are too few to commit without one whose disk is low.
+async fn quorum_is_low(tracker: &JobTracker) -> bool {
+    let raft = tracker.raft();
+    let voters = raft.metrics().voters;
+    let others = voters.iter().filter(|voter| voter.id != raft.id());
+    let statuses = join_all(others.map(|voter| raft.peer_status(voter, LOOK_EVERY))).await;
+    let (low, with_space): (Vec<_>, Vec<_>) =
+        statuses.into_iter().flatten().partition(|status| status.disk_low);
+    // The leader counts as having space: its own disk is checked separately.
+    !low.is_empty() && 2 * (with_space.len() + 1) <= voters.len()
 }

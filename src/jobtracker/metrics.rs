@@ -100,7 +100,11 @@ pub const METRICS: &[Metric] = &[
         "reason",
         "Who was turned away at a port: plain_text, handshake, unauthenticated, permission, login.",
     ),
-    g("raftsman_disk_low", "", "Whether submits are refused for want of disk."),
+    g(
+        "raftsman_disk_low",
+        "",
+        "Whether this JobTracker has less free disk space than `limits.disk_free_min_percent`.",
+    ),
     g("raftsman_disk_free_bytes", "", "What is free where the data is."),
     g("raftsman_disk_size_bytes", "", "How large that file system is."),
     g(

@@ -34,6 +34,14 @@ pub(super) async fn watch(tracker: JobTracker) {
     }
 }
 
+/// The limit that a request ran into.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Exceeded {
+    pub(super) retry_after: Duration,
+    /// Names the limit, its value, and the node group or token.
+    pub(super) message: String,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
     /// Whether there is any limit: most clusters have none, and then nothing is counted.
@@ -45,6 +53,7 @@ pub(super) struct Quotas {
 struct Counted {
     group_a_second: u64,
     token_a_second: u64,
+    waiting_max: u64,
     full: BTreeSet<NodeGroup>,
     /// Until when what was submitted takes, at the speed that is allowed.
     taken: BTreeMap<Whose, Instant>,
@@ -73,7 +82,7 @@ impl Quotas {
             counted.taken.retain(|_, until| *until > now);
             (counted.group_a_second, counted.token_a_second) =
                 (limits.group_submits_max, limits.token_submits_max);
-            counted.full = full;
+            (counted.waiting_max, counted.full) = (limits.group_waiting_max, full);
         }
         self.any.store(any, Ordering::Relaxed);
     }
@@ -81,12 +90,12 @@ impl Quotas {
     /// Counts the jobs of a request, all or none.
     ///
     /// # Errors
-    /// When to come again.
+    /// If the request would exceed a limit.
     pub(super) fn take<'a>(
         &self,
         now: Instant,
         jobs: impl Iterator<Item = &'a JobSpec>,
-    ) -> Result<(), Duration> {
+    ) -> Result<(), Exceeded> {
         if !self.any.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -94,7 +103,12 @@ impl Quotas {
         let mut wanted = BTreeMap::<Whose, u64>::new();
         for job in jobs {
             if counted.full.contains(&job.node_group) {
-                return Err(WAITS);
+                let message = format!(
+                    "node group \"{}\" is full (`group_waiting_max` = {} runs); retry when some have started, or raise \
+                     the limit with `raftsman cluster limits`",
+                    job.node_group, counted.waiting_max
+                );
+                return Err(Exceeded { retry_after: WAITS, message });
             }
             if counted.group_a_second > 0 {
                 *wanted.entry(Whose::Group(job.node_group.clone())).or_default() += 1;
@@ -106,9 +120,23 @@ impl Quotas {
         let ahead = |whose: &Whose| {
             counted.taken.get(whose).map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
         };
-        let most = wanted.keys().map(ahead).max().unwrap_or_default();
-        if most >= BURST {
-            return Err(most - BURST + Duration::from_millis(1));
+        if let Some(whose) = wanted.keys().max_by_key(|whose| ahead(whose))
+            && let Some(excess) = ahead(whose).checked_sub(BURST)
+        {
+            let retry_after = excess + Duration::from_millis(1);
+            let (subject, limit, rate) = match whose {
+                Whose::Group(group) => {
+                    (format!("node group \"{group}\""), "group_submits_max", counted.group_a_second)
+                }
+                Whose::Token(token) => {
+                    (format!("token \"{token}\""), "token_submits_max", counted.token_a_second)
+                }
+            };
+            let message = format!(
+                "{subject} exceeded its rate limit (`{limit}` = {rate} jobs/s); retry after {} ms",
+                retry_after.as_millis()
+            );
+            return Err(Exceeded { retry_after, message });
         }
         for (whose, jobs) in wanted {
             let a_second = match whose {
@@ -156,7 +184,7 @@ mod tests {
         let mut now = begun;
         let mut refused = 0;
         for _ in 0..1000 {
-            if let Err(pause) = quotas.take(now, jobs("trade", "", 1).iter()) {
+            if let Err(Exceeded { retry_after: pause, .. }) = quotas.take(now, jobs("trade", "", 1).iter()) {
                 refused += 1;
                 now += pause;
                 assert_eq!(quotas.take(now, jobs("trade", "", 1).iter()), Ok(()));
@@ -179,9 +207,14 @@ mod tests {
         let quotas = quotas(0, 100, &["full"]);
         let now = Instant::now();
         assert_eq!(quotas.take(now, jobs("trade", "ann", 1000).iter()), Ok(()));
-        let pause = quotas.take(now, jobs("shop", "ann", 1).iter()).unwrap_err();
+        let Exceeded { retry_after: pause, message } =
+            quotas.take(now, jobs("shop", "ann", 1).iter()).unwrap_err();
+        assert!(
+            message.starts_with("token \"ann\" exceeded its rate limit (`token_submits_max` = 100"),
+            "{message}"
+        );
         assert_eq!(pause.as_secs(), 9, "ten seconds were taken, and one is free");
         assert_eq!(quotas.take(now, jobs("shop", "bob", 1).iter()), Ok(()));
-        assert_eq!(quotas.take(now, jobs("full", "bob", 1).iter()), Err(WAITS));
+        assert_eq!(quotas.take(now, jobs("full", "bob", 1).iter()).unwrap_err().retry_after, WAITS);
     }
 }

@@ -1,7 +1,7 @@
 //! The properties of every command, in one table. A command without a line does not compile.
 
 use super::Command;
-use super::command::Update;
+use super::command::{RequestKey, Update};
 use super::level::{AUDIT, EXTENSIONS, FIRST, FORGET, ONCE, TOKENS};
 use super::token::SetToken;
 use crate::domain::AlarmRule;
@@ -152,6 +152,28 @@ impl Command {
             _ => FIRST,
         };
         self.kind().properties().level.max(of_fields)
+    }
+
+    /// The key by which a retry of the command is recognised, if it has one.
+    pub fn request_key(&self) -> Option<RequestKey> {
+        let key = match self {
+            Command::Submit(it) => &it.request,
+            Command::Cancel(it) => &it.request,
+            Command::Terminate(it) => &it.request,
+            Command::Retry(it) => &it.request,
+            Command::Update(it) => &it.request,
+            Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {
+                &it.request
+            }
+            Command::Once(once) => return Some(RequestKey::Id { id: once.id.clone(), asks: once.asks }),
+            Command::By(by) => return by.act.request_key(),
+            _ => {
+                let deduplication = self.kind().properties().deduplication;
+                debug_assert!(!matches!(deduplication, Deduplication::OwnKey), "{:?} has a key", self.kind());
+                return None;
+            }
+        };
+        Some(key.clone())
     }
 
     /// The admission queue in which the command waits at the leader.

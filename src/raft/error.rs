@@ -101,7 +101,7 @@ pub enum NotApplied {
     Elsewhere,
     /// Too much is waiting there.
     Busy { retry_after: Duration },
-    /// The leader's disk is almost full.
+    /// The leader, or every possible majority, is short of disk space.
     DiskLow,
 }
 

@@ -53,6 +53,11 @@ pub trait ForwardTarget: Send + Sync + 'static {
     fn expect(&self, ticket: u64, from: IpAddr);
 
     fn digest(&self) -> Digest;
+
+    /// Whether this node has less free disk space than its limit.
+    fn is_disk_low(&self) -> bool {
+        false
+    }
 }
 
 pub(super) fn request(

@@ -293,7 +293,8 @@ impl PeerService for PeerPort {
         let shared = self.shared();
         let uptime = shared.peers.own.monotonic().saturating_duration_since(shared.started);
         let metrics = self.node.metrics();
-        Ok(Response::new(metrics.to_wire(self.target.digest(), uptime, self.wall_ms())))
+        let status = metrics.to_wire(self.target.digest(), uptime, self.wall_ms());
+        Ok(Response::new(pb::PeerStatusResponse { disk_low: self.target.is_disk_low(), ..status }))
     }
 
     async fn standing(&self, request: Request<pb::StandingRequest>) -> Answer<pb::StandingResponse> {

@@ -59,6 +59,7 @@ pub struct PeerStatus {
     pub committed_index: u64,
     pub applied_index: u64,
     pub snapshot_index: u64,
+    pub disk_low: bool,
     pub digest: Digest,
     pub version: String,
     /// The highest feature level that its binary knows.
@@ -136,6 +137,7 @@ impl NodeMetrics {
             commit_index: self.committed_index,
             applied_index: self.applied_index,
             snapshot_index: self.snapshot_index,
+            disk_low: false,
             digest: digest.value,
             digest_index: digest.index,
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -174,6 +176,7 @@ impl From<pb::PeerStatusResponse> for PeerStatus {
             committed_index: status.commit_index,
             applied_index: status.applied_index,
             snapshot_index: status.snapshot_index,
+            disk_low: status.disk_low,
             digest: Digest { index: status.digest_index, value: status.digest },
             version: status.version,
             feature_level_max: status.feature_level_max.max(level::FIRST),

@@ -29,7 +29,9 @@ pub(super) async fn within<T>(answer: impl Future<Output = Result<T, Status>>) -
 pub(super) fn fault(error: CommandError) -> Fault {
     let text = error.to_string();
     match error {
-        CommandError::Busy { retry_after } => Fault::not_applied(Reason::Busy, text).retry_after(retry_after),
+        CommandError::Busy { retry_after, .. } => {
+            Fault::not_applied(Reason::Busy, text).retry_after(retry_after)
+        }
         CommandError::DiskLow => {
             Fault::not_applied(Reason::DiskLow, text).retry_after(Duration::from_secs(5))
         }

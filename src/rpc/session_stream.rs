@@ -189,7 +189,7 @@ impl Listener {
     fn take_lines(&mut self, lines: Vec<Lines>) -> bool {
         let what = FromTracker::BizLogs(lines);
         let (lane, weight) = weight_of(&what);
-        let pass = self.leader.door.enter(lane, weight).ok().filter(|_| !self.tracker.is_disk_low());
+        let pass = self.leader.door.enter(lane, weight).ok().filter(|_| !self.tracker.lacks_disk_space());
         let FromTracker::BizLogs(lines) = &what else { return true };
         if let Some(pass) = pass {
             // What was dropped before them shows as a gap.

@@ -163,7 +163,7 @@ reasons! {
         "The cluster has more to do than it can take in now, or the node group or token has reached its limit of submits."
         fix "Call again after the time that the answer names."
     DiskLow "DISK_LOW" ResourceExhausted 429 Again exit 4:
-        "A JobTracker has less than a tenth of its disk free; completions and cancels still pass."
+        "The leader has less than a tenth of its disk free, or no majority of the JobTrackers has more. Results and cancellations are still accepted."
         fix "Free space on the JobTrackers' disks."
     SubmitLimited "SUBMIT_LIMITED" ResourceExhausted 429 Again exit 4:
         "The JobClient's own limit of jobs a second was reached; the cluster was not asked."

@@ -4,6 +4,7 @@
 
 mod access;
 mod acts;
+mod admission;
 mod alarms;
 mod audit;
 mod bad_input;

@@ -214,6 +214,18 @@ mod tests {
         Command::Submit(Submit { request: RequestKey::None, jobs: vec![job; jobs], refused: Vec::new() })
     }
 
+    #[test]
+    fn params_count_towards_the_size_of_an_entry() {
+        let mut lanes = Lanes::new();
+        for n in 0..100 {
+            let Command::Submit(mut submit) = submit("trade", 1) else { unreachable!() };
+            Arc::make_mut(&mut submit.jobs[0]).params.insert("p".into(), "x".repeat(60_000));
+            lanes.push(Lane::Request, Command::Submit(submit), n);
+        }
+        let bytes: usize = lanes.take_entry(|_| false).iter().map(|(command, _)| encoded_len(command)).sum();
+        assert!((ENTRY_BYTES_MAX / 2..=ENTRY_BYTES_MAX).contains(&bytes), "{bytes} bytes");
+    }
+
     /// Who is in the next entry, where `flood` has a backlog.
     fn next(lanes: &mut Lanes<&'static str>) -> Vec<&'static str> {
         lanes.take_entry(|group| group.as_str() == "flood").into_iter().map(|(_, who)| who).collect()

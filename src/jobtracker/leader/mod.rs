@@ -20,7 +20,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use tokio::sync::{mpsc, watch};
 
-pub use door::{Door, Full, Lane, LaneBytes};
+pub use door::{Door, Full, Lane, LaneBytes, Pass};
 pub use lanes::weight_of;
 pub use leading::{Outcome, ToLeader};
 pub use slow::{Parts, Slow, SlowEntry};

@@ -11,7 +11,8 @@ use super::leader_news::{LEADER_POLL, LeaderNews};
 use super::once::Proposal;
 use crate::domain::Actor;
 use crate::jobtracker::leader::lanes::{group_of, weight};
-use crate::jobtracker::leader::{Lane, LeaderHandle, Outcome, ToLeader};
+use crate::jobtracker::leader::{Lane, LeaderHandle, Outcome, Pass, ToLeader};
+use crate::jobtracker::quotas::Exceeded;
 use crate::machine::command::RequestKey;
 use crate::machine::{Command, Reply};
 use crate::raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
@@ -23,10 +24,13 @@ const BUSY_RETRY: Duration = Duration::from_millis(50);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// Surely not applied.
-    #[error("too much is waiting, or comes at a time; `raftsman cluster limits` tells what is let in")]
-    Busy { retry_after: Duration },
+    #[error("{message}")]
+    Busy { retry_after: Duration, message: String },
     /// Surely not applied.
-    #[error("the leader's disk is almost full")]
+    #[error(
+        "the leader or a majority of the JobTrackers have less free disk space than `limits.disk_free_min_percent`; \
+         `raftsman doctor` names them"
+    )]
     DiskLow,
     /// Surely not applied.
     #[error("no leader was found in time")]
@@ -126,21 +130,11 @@ impl JobTracker {
         command: Command,
         within: Duration,
     ) -> Result<Committed, CommandError> {
-        if self.is_disk_low() && matches!(command, Command::Submit(_) | Command::BizLog(_)) {
-            return Err(CommandError::DiskLow);
-        }
-        if let Command::Submit(submit) = &command {
-            let jobs = submit.jobs.iter().map(|job| &**job);
-            let taken = self.quotas().take(tokio::time::Instant::now(), jobs);
-            taken.map_err(|retry_after| CommandError::Busy { retry_after })?;
-        }
-        let busy = CommandError::Busy { retry_after: BUSY_RETRY };
-        let weight = weight(&command);
-        let pass = match lane {
-            Lane::Request => leader.door.enter_request(group_of(&command), weight),
-            Lane::Drain | Lane::Log => leader.door.enter(lane, weight),
+        let pass = match self.admit(leader, lane, &command) {
+            Ok(pass) => pass,
+            // "Not applied" would be false for the retry of a request that was applied.
+            Err(rejection) => return self.first_reply(leader, &command).ok_or(rejection),
         };
-        let pass = pass.map_err(|_| busy)?;
         let (reply, answer) = oneshot::channel();
         let message = ToLeader::Propose { lane, command, pass, reply };
         if leader.messages.send(message).is_err() {
@@ -158,13 +152,51 @@ impl JobTracker {
         }
     }
 
+    /// Checks disk space, quotas and the room in the admission queue.
+    fn admit(&self, leader: &LeaderHandle, lane: Lane, command: &Command) -> Result<Pass, CommandError> {
+        if self.lacks_disk_space() && matches!(command, Command::Submit(_) | Command::BizLog(_)) {
+            return Err(CommandError::DiskLow);
+        }
+        if let Command::Submit(submit) = command {
+            let jobs = submit.jobs.iter().map(|job| &**job);
+            let taken = self.quotas().take(tokio::time::Instant::now(), jobs);
+            taken.map_err(|Exceeded { retry_after, message }| CommandError::Busy { retry_after, message })?;
+        }
+        let (group, weight) = (group_of(command), weight(command));
+        let pass = match lane {
+            Lane::Request => leader.door.enter_request(group, weight),
+            Lane::Drain | Lane::Log => leader.door.enter(lane, weight),
+        };
+        pass.map_err(|_| {
+            let setting = match lane {
+                Lane::Drain => "limits.lane_drain_bytes",
+                Lane::Request => "limits.lane_request_bytes",
+                Lane::Log => "limits.lane_log_bytes",
+            };
+            let of_group = group.map(|group| format!(" for node group \"{group}\"")).unwrap_or_default();
+            let message = format!(
+                "the leader's admission queue{of_group} is full (`{setting}`); retry after {} ms",
+                BUSY_RETRY.as_millis()
+            );
+            CommandError::Busy { retry_after: BUSY_RETRY, message }
+        })
+    }
+
+    /// The stored reply, if the command repeats a request that was applied.
+    fn first_reply(&self, leader: &LeaderHandle, command: &Command) -> Option<Committed> {
+        self.look(|machine| {
+            let reply = machine.tables().first_reply(&command.request_key()?).ok()??;
+            Some(Committed::of(machine.applied_index(), leader.term, reply))
+        })
+    }
+
     async fn forward(&self, proposal: &Proposal, within: Duration) -> Result<Committed, CommandError> {
         let Proposal { request, actor, command, .. } = proposal;
         match self.shared.raft.forward(request, actor.as_ref(), command, within).await {
             Ok(Forwarded { index, term, reply }) => Ok(Committed::of(index, term, reply)),
-            Err(ForwardError::NotApplied { cause, .. }) => Err(match cause {
+            Err(ForwardError::NotApplied { cause, reason }) => Err(match cause {
                 NotApplied::DiskLow => CommandError::DiskLow,
-                NotApplied::Busy { retry_after } => CommandError::Busy { retry_after },
+                NotApplied::Busy { retry_after } => CommandError::Busy { retry_after, message: reason },
                 NotApplied::Elsewhere => CommandError::NoLeader,
             }),
             Err(ForwardError::Unknown { reason }) => Err(CommandError::Unknown(reason)),
@@ -192,7 +224,7 @@ impl ForwardTarget for JobTracker {
                     Ok(Forwarded { index, term, reply: committed.into_reply() })
                 }
                 Err(error) => Err(match error {
-                    CommandError::Busy { retry_after } => {
+                    CommandError::Busy { retry_after, .. } => {
                         not_applied(NotApplied::Busy { retry_after }, &error)
                     }
                     CommandError::DiskLow => not_applied(NotApplied::DiskLow, &error),
@@ -208,6 +240,10 @@ impl ForwardTarget for JobTracker {
 
     fn expect(&self, ticket: u64, from: IpAddr) {
         self.announced().expect(ticket, from);
+    }
+
+    fn is_disk_low(&self) -> bool {
+        JobTracker::is_disk_low(self)
     }
 
     fn digest(&self) -> Digest {

@@ -107,6 +107,8 @@ struct Shared {
     process: Option<Arc<Probe>>,
     started: Instant,
     disk_low: Arc<AtomicBool>,
+    /// On the leader: every majority that can commit includes a JobTracker whose disk is low.
+    quorum_disk_low: AtomicBool,
     slow: Arc<Slow>,
     quotas: Quotas,
     alarms: Alarms,
@@ -266,6 +268,7 @@ impl JobTracker {
             process,
             started,
             disk_low,
+            quorum_disk_low: AtomicBool::new(false),
             slow: Arc::clone(&desk.slow),
             quotas: Quotas::default(),
             alarms,
@@ -392,6 +395,15 @@ impl JobTracker {
 
     pub fn is_disk_low(&self) -> bool {
         self.shared.disk_low.load(Ordering::Relaxed)
+    }
+
+    /// Whether this node, as the leader, rejects submits and log lines to save disk space.
+    pub fn lacks_disk_space(&self) -> bool {
+        self.is_disk_low() || self.shared.quorum_disk_low.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_quorum_disk_low(&self, is_low: bool) {
+        self.shared.quorum_disk_low.store(is_low, Ordering::Relaxed);
     }
 
     #[cfg(feature = "server")]

@@ -11,7 +11,8 @@ use crate::machine::command::{Fingerprint, RequestKey};
 use crate::machine::key::Key;
 use crate::machine::limits::CLIENT_WINDOW;
 use crate::machine::reply::{Refusal, Reply};
-use crate::machine::row::{Answer, AnswerRow, ClientRow, RequestRow};
+use crate::machine::row::{Answer, AnswerRow, ClientRow, RequestRow, Row};
+use crate::machine::rows::Rows;
 
 /// How coarsely the last use of a client session is written down.
 const LAST_USED_STEP: Millis = Millis::from_secs(60);
@@ -22,6 +23,25 @@ fn again(first: Answer, asked: Fingerprint, asks: Fingerprint) -> Reply {
         Reply::Again(Box::new(first.into()))
     } else {
         Reply::Refused(Refusal::RequestMismatch)
+    }
+}
+
+impl Rows<'_> {
+    /// The reply that a retry with this key gets, if the request was applied and is still remembered.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn first_reply(&self, request: &RequestKey) -> Result<Option<Reply>, BaseError> {
+        let (key, asks) = match request {
+            RequestKey::None => return Ok(None),
+            RequestKey::Session { client, sequence, asks } => (Key::Answer(*client, *sequence), *asks),
+            RequestKey::Id { id, asks } => (Key::Request(id.clone()), *asks),
+        };
+        Ok(match self.get(&key)? {
+            Some(Row::Answer(known)) => Some(again(known.answer, known.asks, asks)),
+            Some(Row::Request(known)) => Some(again(known.answer, known.asks, asks)),
+            _ => None,
+        })
     }
 }
 

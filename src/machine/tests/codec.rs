@@ -177,6 +177,12 @@ proptest! {
         prop_assert_eq!(codec::encoded_len(&command), encode_command(&command).len());
     }
 
+    /// `request_key` asserts that it agrees with the command table.
+    #[test]
+    fn a_command_that_needs_a_wrapper_has_no_key_of_its_own(command in arbitrary::command()) {
+        prop_assert!(command.request_key().is_none() || !command.takes_once());
+    }
+
     #[test]
     fn any_reply_reads_back(reply in arbitrary::reply()) {
         prop_assert_eq!(decode_reply(encode_reply(&reply)), Ok(reply));

@@ -527,6 +527,9 @@ pub struct PeerStatusResponse {
     /// The last index in its snapshot; 0 without one.
     #[prost(uint64, tag = "9")]
     pub snapshot_index: u64,
+    /// It has less free disk space than its limit.
+    #[prost(bool, tag = "30")]
+    pub disk_low: bool,
     /// The digest of its tables.
     #[prost(uint64, tag = "10")]
     pub digest: u64,

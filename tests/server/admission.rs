@@ -1,0 +1,70 @@
+//! What the leader rejects before it proposes: full node groups, low disks and oversized backlogs.
+
+use std::time::Duration;
+
+use raftsman::machine::Command;
+use raftsman::machine::command::SetLimits;
+use raftsman::machine::limits::Limits;
+use raftsman::wire::{Fault, Reason, pb};
+
+use crate::cluster::Cluster;
+use crate::jobs::job;
+
+const POLL: Duration = Duration::from_millis(50);
+
+async fn submit(cluster: &Cluster, node: usize, request_id: &str) -> Result<pb::SubmitResponse, Fault> {
+    let idempotency = Some(pb::Idempotency { request_id: request_id.into(), ..Default::default() });
+    let request = pb::SubmitRequest { jobs: vec![job(request_id)], idempotency };
+    Ok(cluster.jobs(node).await.submit(request).await?.into_inner())
+}
+
+/// Submits new jobs until one is rejected for this reason.
+async fn first_rejection(cluster: &Cluster, node: usize, reason: Reason) -> Fault {
+    for attempt in 0..1200 {
+        match submit(cluster, node, &format!("probe{attempt}")).await {
+            Err(fault) if fault.reason == reason => return fault,
+            _ => tokio::time::sleep(POLL).await,
+        }
+    }
+    panic!("no submit was rejected with {reason}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_group_names_its_limit_and_still_recognises_a_retry() {
+    let cluster = Cluster::of(3).await;
+    let follower = (cluster.leader().await + 1) % 3;
+    let first = submit(&cluster, follower, "accepted").await.expect("the group is empty");
+    let limits = Limits { group_waiting_max: 1, ..Limits::default() };
+    let command = Command::SetLimits(SetLimits { limits, instead_of: None });
+    cluster.nodes[follower]
+        .command(command.lane(), command, Duration::from_secs(30))
+        .await
+        .expect("it is set");
+
+    let busy = first_rejection(&cluster, follower, Reason::Busy).await;
+    assert!(busy.message.starts_with("node group \"trade\" is full (`group_waiting_max` = 1"), "{busy}");
+    let again = submit(&cluster, follower, "accepted").await.expect("the retry gets the first response");
+    assert_eq!(again.results, first.results);
+    assert!(again.committed.expect("it was committed").replayed);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn submits_are_rejected_when_no_majority_has_disk_space() {
+    // Only the first node has space, whichever node leads.
+    let cluster = Cluster::unmade_with(3, |node, mut options| {
+        options.disk_free_min_percent = if node == 0 { 0 } else { 101 };
+        options
+    })
+    .await;
+    cluster.init().await;
+    let node_id = cluster.nodes[0].raft().id().to_string();
+    while cluster.leader().await != 0 {
+        let request = pb::TransferLeaderRequest { node: node_id.clone(), term: 0 };
+        let mut client = pb::cluster_service_client::ClusterServiceClient::new(cluster.channel(0).await);
+        let _ = client.transfer_leader(request).await;
+    }
+    assert!(!cluster.nodes[0].is_disk_low());
+    first_rejection(&cluster, 0, Reason::DiskLow).await;
+    cluster.stop().await;
+}
