@@ -15,11 +15,14 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 )
+
+var tokenText = regexp.MustCompile(`rft_[a-z0-9]+_[0-9a-f]{64}`)
 
 const (
 	// One call of a JobTracker may take so long; then another one is asked.
@@ -81,6 +84,10 @@ func (c *Client) configure(addresses string) error {
 	}
 	if file := os.Getenv("RAFTSMAN_TOKEN_FILE"); file != "" {
 		text, err := os.ReadFile(file)
+		if err != nil && tokenText.MatchString(file) {
+			// The error quotes the file name, which would put the token into a log.
+			return errors.New("RAFTSMAN_TOKEN_FILE holds a token, not a file name; give it in RAFTSMAN_TOKEN")
+		}
 		if err != nil {
 			return err
 		}

@@ -68,7 +68,7 @@ enum Verb {
     ///   raftsman auth revoke k3x9q2ab
     #[command(verbatim_doc_comment)]
     Revoke {
-        /// Its id, which stands between the first and the second `_`
+        /// Its id, which stands between the first and the second `_`, or the whole token
         token: String,
     },
     /// Make a new admin's token from a JobTracker's own disk, when all others are lost
@@ -179,7 +179,8 @@ async fn list(global: &Global) -> Outcome {
     Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
 }
 
-async fn revoke(global: &Global, token_id: String) -> Outcome {
+async fn revoke(global: &Global, token: String) -> Outcome {
+    let token_id = crate::domain::id_of_token(&token).unwrap_or(&token).to_owned();
     let client = global.connect.client().await?;
     let request = pb::RevokeTokenRequest { token_id: token_id.clone(), idempotency: named() };
     let call = async |via, request| service(via).revoke_token(request).await;

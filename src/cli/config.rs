@@ -9,6 +9,7 @@ use super::Global;
 use super::failure::Outcome;
 use super::jobtracker::Settings;
 use super::output::{Row, Shape, column, say};
+use crate::domain::redact_tokens;
 use crate::jobtracker::config::default_file;
 
 /// Print, check and explain the configuration of a JobTracker
@@ -70,10 +71,13 @@ impl ConfigCommand {
 fn show(global: &Global, settings: Settings, all: bool) -> Outcome {
     let shown = settings.load()?.effective().into_iter().filter(|setting| all || setting.origin != "default");
     let rows: Vec<Row> = shown
-        .map(|setting| Row {
-            id: setting.key.into(),
-            json: json!({ "key": setting.key, "value": setting.value, "origin": setting.origin }),
-            cells: vec![setting.key.into(), setting.value, setting.origin],
+        .map(|setting| {
+            let value = redact_tokens(&setting.value).into_owned();
+            Row {
+                id: setting.key.into(),
+                json: json!({ "key": setting.key, "value": value, "origin": setting.origin }),
+                cells: vec![setting.key.into(), value, setting.origin],
+            }
         })
         .collect();
     Ok(global.output().print(Shape::Many, &[column("SETTING"), column("VALUE"), column("ORIGIN")], &rows)?)

@@ -6,6 +6,7 @@ mod archive;
 mod redact;
 
 use std::fmt::Display;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -107,7 +108,7 @@ impl Bundle {
         all.archive.add("missing.txt", missing.as_bytes());
         let files = all.archive.files();
         let bytes = all.archive.end()?;
-        std::fs::write(&self.file, &bytes)?;
+        crate::process::private::create(&self.file)?.write_all(&bytes)?;
         let path = self.file.display().to_string();
         let json = json!({ "file": path, "bytes": bytes.len(), "files": files, "missing": missing.lines().collect::<Vec<_>>() });
         let cells = vec![path.clone(), files.len().to_string(), bytes.len().to_string()];

@@ -2,9 +2,12 @@
 //!
 //! docs/monitoring.md has the names in the JSON; programs read them, so they stay. What is logged is `process::LogFilter`'s.
 
+use std::io::{self, Write};
+
 use clap::ValueEnum;
 use tracing_subscriber::{EnvFilter, reload};
 
+use crate::domain::redact_tokens;
 use crate::process::LogFilter;
 
 /// How log lines look.
@@ -28,7 +31,7 @@ pub(super) fn start(style: Style, filter: &str) -> anyhow::Result<()> {
             "the log filter {configured:?} cannot be read: {error}; give one such as info,raftsman=debug"
         )
     })?;
-    let log = tracing_subscriber::fmt().with_writer(std::io::stderr).with_env_filter(filter);
+    let log = tracing_subscriber::fmt().with_writer(|| RedactedStderr).with_env_filter(filter);
     let (started, filter) = match style {
         Style::Text => {
             let log = log.with_target(false).with_ansi(colours()).with_filter_reloading();
@@ -44,6 +47,20 @@ pub(super) fn start(style: Style, filter: &str) -> anyhow::Result<()> {
     started.map_err(|error| anyhow::anyhow!("logging is started already: {error}"))?;
     filter.keep();
     Ok(())
+}
+
+/// Writes to stderr without the secrets of tokens. The subscriber passes each event in one call, so no token is split.
+struct RedactedStderr;
+
+impl Write for RedactedStderr {
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(redact_tokens(&String::from_utf8_lossy(event)).as_bytes())?;
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stderr().flush()
+    }
 }
 
 fn changeable<S: 'static>(

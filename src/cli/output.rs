@@ -7,6 +7,8 @@ use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::domain::redact_tokens;
+
 /// How rows are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(super) enum Format {
@@ -130,7 +132,12 @@ pub(super) fn write_raw(bytes: &[u8]) -> io::Result<()> {
 /// A message for people, on stderr.
 pub(super) fn say(text: impl std::fmt::Display) {
     // Where stderr is closed nobody can be told anyway.
-    let _unheard = writeln!(io::stderr(), "{text}");
+    let _unheard = writeln!(io::stderr(), "{}", redact_tokens(&text.to_string()));
+}
+
+/// A warning on stderr. It never changes the exit code.
+pub(super) fn warn(text: impl std::fmt::Display) {
+    say(format_args!("warning: {text}"));
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ mod ids;
 mod job;
 mod job_patch;
 mod names;
+mod redact;
 mod retry;
 mod schedule;
 mod secret_params;
@@ -31,6 +32,7 @@ pub use job_patch::{JobPatch, PatchError, SchedulePatch};
 pub use names::{
     AlarmSubject, AlarmTarget, ContentType, Identity, Kind, NodeGroup, RequestId, TaskId, TokenId,
 };
+pub use redact::{id_of_token, redact_tokens};
 pub use retry::{Backoff, RetryPolicy};
 pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
 pub use secret_params::SecretParams;

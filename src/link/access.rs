@@ -2,13 +2,13 @@
 //!
 //! What is not told is taken from the environment, so that a program needs no change when its cluster closes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-use crate::domain::FieldError;
+use crate::domain::{FieldError, redact_tokens};
 use crate::tls::{Dialer, Files, Mode};
 
 /// How to speak to the JobTrackers. What is left out is read from RAFTSMAN_TLS, RAFTSMAN_CA_FILE, RAFTSMAN_CERT_FILE,
@@ -128,9 +128,7 @@ impl Token {
         let text = match self {
             Token::None => return Ok(Bearer(None)),
             Token::Is(text) => text.clone(),
-            Token::In(path) => std::fs::read_to_string(path).map_err(|error| {
-                TokenProblem(format!("the token in {} cannot be read: {error}", path.display()))
-            })?,
+            Token::In(path) => std::fs::read_to_string(path).map_err(|error| unreadable(path, &error))?,
         };
         let shown = format!("Bearer {}", text.trim()).parse::<AsciiMetadataValue>();
         let mut shown =
@@ -152,6 +150,14 @@ impl Token {
         let differs = shown.iter().zip(own).fold(0, |differs, (one, other)| differs | (one ^ other));
         scheme.eq_ignore_ascii_case(SCHEME) && shown.len() == own.len() && differs == 0
     }
+}
+
+fn unreadable(token_file: &Path, error: &std::io::Error) -> TokenProblem {
+    let name = token_file.to_string_lossy();
+    let shown = redact_tokens(&name);
+    let hint =
+        if shown == name { "" } else { "; this is a token, not a file name: give it in RAFTSMAN_TOKEN" };
+    TokenProblem(format!("the token in {shown} cannot be read: {error}{hint}"))
 }
 
 /// Why there is no token to show.

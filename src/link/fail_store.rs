@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use crate::domain::Identity;
-use crate::process::DirectoryLock;
+use crate::process::{DirectoryLock, private};
 
 /// Length (u32), checksum (u32), tag (u8), number (u64).
 const HEADER_BYTES: usize = 17;
@@ -77,18 +77,16 @@ impl FailStore {
     /// # Errors
     /// If the directory cannot be used or another process uses it. A torn tail is no error.
     pub fn open(directory: &Path, bytes_max: usize) -> Result<FailStore, FailStoreError> {
-        fs::create_dir_all(directory).map_err(at(directory))?;
+        private::create_directory(directory).map_err(at(directory))?;
         let path = directory.join("lock");
         let lock = DirectoryLock::take(&path).map_err(at(&path))?;
         let lock = lock.ok_or_else(|| FailStoreError::InUse(directory.to_owned()))?;
         let path = directory.join(FILE);
-        let mut file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(&path)
-            .map_err(at(&path))?;
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).truncate(false);
+        let mut file = private::open(&mut options, &path).map_err(at(&path))?;
+        // A crash during a rewrite leaves a copy of the records, which an older release made readable for all users.
+        let _absent = fs::remove_file(path.with_extension("new"));
         sync_directory(&path)?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(at(&path))?;
@@ -227,7 +225,7 @@ impl FailStore {
         let Some(segment) = &mut self.file else { return Ok(()) };
         let frames = frames(&self.live);
         let new = segment.path.with_extension("new");
-        let mut file = File::create(&new).map_err(at(&new))?;
+        let mut file = private::create(&new).map_err(at(&new))?;
         file.write_all(&frames).and_then(|()| file.sync_data()).map_err(at(&new))?;
         fs::rename(&new, &segment.path).map_err(at(&segment.path))?;
         // From here on the new file is the one: what were written to the old one would be lost.
@@ -263,13 +261,13 @@ fn sync_directory(path: &Path) -> Result<(), FailStoreError> {
 /// # Errors
 /// If the directory cannot be used or the file holds no identity.
 pub fn identity(directory: &Path, fresh: impl FnOnce() -> Identity) -> Result<Identity, FailStoreError> {
-    fs::create_dir_all(directory).map_err(at(directory))?;
+    private::create_directory(directory).map_err(at(directory))?;
     let path = directory.join("identity");
     match fs::read_to_string(&path) {
         Ok(text) => Identity::new(text.trim()).map_err(|_| FailStoreError::BadIdentity { path, found: text }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let identity = fresh();
-            let mut file = File::create(&path).map_err(at(&path))?;
+            let mut file = private::create(&path).map_err(at(&path))?;
             file.write_all(identity.as_str().as_bytes()).and_then(|()| file.sync_all()).map_err(at(&path))?;
             sync_directory(&path)?;
             Ok(identity)

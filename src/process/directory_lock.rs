@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
@@ -17,7 +18,7 @@ impl DirectoryLock {
     /// # Errors
     /// If the file cannot be made or the file system knows no locks.
     pub fn take(path: &Path) -> io::Result<Option<DirectoryLock>> {
-        let file = File::options().create(true).truncate(false).write(true).open(path)?;
+        let file = File::options().create(true).truncate(false).write(true).mode(0o600).open(path)?;
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(Some(DirectoryLock(file))),
             Err(Errno::WOULDBLOCK) => Ok(None),

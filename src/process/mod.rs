@@ -18,6 +18,7 @@ mod json;
 mod linux;
 #[cfg(feature = "cli")]
 mod log_filter;
+pub(crate) mod private;
 mod runtime;
 
 use std::fmt;

@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use super::files;
 use super::types::NodeId;
 use crate::machine::level::{FIRST, NEWEST};
-use crate::process::DirectoryLock;
+use crate::process::{DirectoryLock, private};
 
 /// Ids stay below this, so that readers of JSON who take numbers for floats see them right.
 const NODE_ID_END: u64 = 1 << 53;
@@ -88,7 +88,7 @@ impl DataDir {
     /// # Errors
     /// If another process uses it, if it is something else, or was written by a newer release.
     pub fn open(path: &Path) -> Result<DataDir, DataDirError> {
-        fs::create_dir_all(path).map_err(at(path))?;
+        private::create_directory(path).map_err(at(path))?;
         let lock = DirectoryLock::take(&path.join("LOCK")).map_err(at(path))?;
         let lock = lock.ok_or_else(|| DataDirError::Locked(path.to_owned()))?;
         let node = match fs::read_to_string(path.join(NODE)) {
@@ -96,6 +96,8 @@ impl DataDir {
             Err(error) if error.kind() == io::ErrorKind::NotFound => create(path)?,
             Err(error) => return Err(at(path)(error)),
         };
+        // The log or the state may be a symbolic link to another disk.
+        [path, &path.join(LOG), &path.join(STATE)].into_iter().for_each(private::restrict_tree);
         Ok(DataDir { path: path.to_owned(), node: Arc::new(Mutex::new(node)), _lock: lock })
     }
 
@@ -196,13 +198,14 @@ impl UnfinishedDir {
     /// # Errors
     /// If the directory is used, or holds anything.
     pub fn begin(path: &Path) -> Result<UnfinishedDir, DataDirError> {
-        fs::create_dir_all(path).map_err(at(path))?;
+        private::create_directory(path).map_err(at(path))?;
         let lock = DirectoryLock::take(&path.join("LOCK")).map_err(at(path))?;
         let lock = lock.ok_or_else(|| DataDirError::Locked(path.to_owned()))?;
         if path.join(NODE).exists() {
             return Err(DataDirError::Used(path.to_owned()));
         }
         let node = new_node(path)?;
+        private::restrict_tree(path);
         Ok(UnfinishedDir { path: path.to_owned(), node, is_finished: false, _lock: lock })
     }
 

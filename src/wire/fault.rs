@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 use super::{Reason, pb};
-use crate::domain::FieldError;
+use crate::domain::{FieldError, redact_tokens};
 
 /// The domain of every ErrorInfo.
 pub const ERROR_DOMAIN: &str = "raftsman";
@@ -51,7 +51,8 @@ impl Fault {
     /// A fault of a call that was surely never proposed.
     pub fn not_applied(reason: Reason, message: impl Into<String>) -> Fault {
         let certainty = Certainty::NotApplied;
-        Fault { reason, message: message.into(), violations: Vec::new(), retry_after: None, certainty }
+        let message = redact_tokens(&message.into()).into_owned();
+        Fault { reason, message, violations: Vec::new(), retry_after: None, certainty }
     }
 
     /// A fault of a call that may have been done.
@@ -60,7 +61,10 @@ impl Fault {
     }
 
     /// A request with wrong fields: refused before anything was done.
-    pub fn wrong_fields(violations: Vec<FieldError>) -> Fault {
+    pub fn wrong_fields(mut violations: Vec<FieldError>) -> Fault {
+        for violation in &mut violations {
+            violation.problem = redact_tokens(&violation.problem).into_owned();
+        }
         let named: Vec<String> = violations.iter().map(ToString::to_string).collect();
         Fault { violations, ..Fault::not_applied(Reason::InvalidArgument, named.join("; ")) }
     }

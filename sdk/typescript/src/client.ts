@@ -62,6 +62,10 @@ export class Client {
 
   constructor(addresses = process.env.RAFTSMAN_ADDR || "127.0.0.1:5870") {
     const file = process.env.RAFTSMAN_TOKEN_FILE;
+    // A failed read quotes the file name, which would put the token into a log.
+    if (file && /rft_[a-z0-9]+_[0-9a-f]{64}/.test(file)) {
+      throw new Error("RAFTSMAN_TOKEN_FILE holds a token, not a file name; give it in RAFTSMAN_TOKEN");
+    }
     this.token = file ? readFileSync(file, "utf8").trim() : (process.env.RAFTSMAN_TOKEN ?? "");
     this.addresses = addresses.split(",").map((each) => (each.includes("://") ? each.trim() : `http://${each.trim()}`));
     const open = this.addresses.find((each) => !/^https:|^http:\/\/(localhost|127\.[0-9.]+|\[::1\])(:|$)/.test(each));

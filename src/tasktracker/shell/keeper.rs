@@ -134,6 +134,9 @@ impl Keeper {
         let Some([stdin, stdout, stderr]) = self.line.as_mut().and_then(Line::files) else {
             return vec![Report::NotBegun(Errno::BADF.raw_os_error())];
         };
+        if let Some(mask) = begin.umask {
+            rustix::process::umask(rustix::fs::Mode::from_bits_truncate(mask));
+        }
         let mut command = Command::new(&begin.program);
         command.args(&begin.arguments).envs(begin.environment).process_group(0);
         command.stdin(Stdio::from(stdin)).stdout(Stdio::from(stdout)).stderr(Stdio::from(stderr));

@@ -52,6 +52,8 @@ pub(super) struct Begin {
     pub(super) orphan_grace: Duration,
     /// Whether what the main process leaves behind may stay.
     pub(super) may_stay: bool,
+    /// The umask for the run, if the keeper may have inherited another one.
+    pub(super) umask: Option<u32>,
 }
 
 /// What a keeper reports.

@@ -88,6 +88,7 @@ impl Processes {
                 directory: mark.directory().into(),
                 orphan_grace: plan.orphan_grace,
                 may_stay: plan.may_stay,
+                umask: crate::process::private::original_umask(),
             };
             line.say(&Order::Run(Box::new(begin)), &plan.files).await?;
             let by = By::Keeper(line, Arc::clone(keepers));
@@ -96,7 +97,8 @@ impl Processes {
         let [stdin, stdout, stderr] = plan.files.map(Stdio::from);
         let mut command = Command::new(program);
         command.args(arguments).envs(environment).process_group(0);
-        let child = command.stdin(stdin).stdout(stdout).stderr(stderr).spawn()?;
+        command.stdin(stdin).stdout(stdout).stderr(stderr);
+        let child = crate::process::private::with_original_umask(|| command.spawn())?;
         family.group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         #[cfg(target_os = "linux")]
         if let Some(main) = family.group {

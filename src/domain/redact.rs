@@ -1,0 +1,54 @@
+//! Removes the secret part of API tokens from messages.
+//!
+//! Errors quote the offending value, and users paste tokens where a file name or an id belongs. The token's id is kept,
+//! because it is public and tells which token was meant.
+
+use std::borrow::Cow;
+
+/// How every token begins: `rft_ID_SECRET`.
+const PREFIX: &str = "rft_";
+/// A secret has 64 hex digits. Messages may cut a value short, so a shorter run counts too.
+const SECRET_CHARS_MIN: usize = 8;
+
+/// The text with each token written as `rft_ID_***`.
+pub fn redact_tokens(text: &str) -> Cow<'_, str> {
+    let (mut redacted, mut copied) = (String::new(), 0);
+    for (at, _) in text.match_indices(PREFIX) {
+        let Some((id, secret)) = split_token(&text[at..]) else { continue };
+        let secret_at = at + PREFIX.len() + id.len() + 1;
+        redacted.push_str(&text[copied..secret_at]);
+        redacted.push_str("***");
+        copied = secret_at + secret.len();
+    }
+    if copied == 0 { text.into() } else { (redacted + &text[copied..]).into() }
+}
+
+/// The id of a token, if the text begins with one.
+pub fn id_of_token(text: &str) -> Option<&str> {
+    split_token(text.trim_start()).map(|(id, _)| id)
+}
+
+fn split_token(text: &str) -> Option<(&str, &str)> {
+    let (id, rest) = split_run(text.strip_prefix(PREFIX)?, char::is_ascii_alphanumeric);
+    let (secret, _) = split_run(rest.strip_prefix('_')?, char::is_ascii_hexdigit);
+    (secret.len() >= SECRET_CHARS_MIN).then_some((id, secret))
+}
+
+fn split_run(text: &str, belongs: fn(&char) -> bool) -> (&str, &str) {
+    text.split_at(text.find(|c| !belongs(&c)).unwrap_or(text.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_removed_and_everything_else_is_kept() {
+        let secret = "0f".repeat(32);
+        let text = format!("cannot read \"/é/rft_k3x9q2ab_{secret}\" or rft_local_{}…", &secret[..20]);
+        assert_eq!(redact_tokens(&text), "cannot read \"/é/rft_k3x9q2ab_***\" or rft_local_***…");
+        for harmless in ["", "it begins with rft_", "rft_ID_SECRET", "rft_rft_rft_", "rft_prod_admin.txt"] {
+            assert_eq!(redact_tokens(harmless), harmless);
+        }
+    }
+}
