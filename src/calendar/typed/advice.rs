@@ -6,7 +6,7 @@
 use super::super::expression::ALIASES;
 use super::super::field::Dialect;
 use super::super::words::span;
-use super::{reads, weekdays};
+use super::{crontab, reads, systemd, weekdays};
 use crate::domain::Millis;
 
 /// Words for what has no alias.
@@ -31,7 +31,18 @@ const LETTERS_MAX: usize = 3;
 
 /// The problem and what to write, or nothing if nothing fits. `plain` could not be read.
 pub(super) fn on(plain: &str) -> Option<String> {
-    let advice = [several, alias, beat, time_of_day, other_form, more_behind, sunday];
+    let advice = [
+        several,
+        crontab::file,
+        alias,
+        beat,
+        time_of_day,
+        systemd::advice,
+        other_form,
+        crontab::line,
+        more_behind,
+        sunday,
+    ];
     advice.into_iter().find_map(|advise| advise(plain))
 }
 
@@ -45,7 +56,9 @@ fn several(plain: &str) -> Option<String> {
 fn alias(plain: &str) -> Option<String> {
     let name = plain.trim_start_matches('@').to_ascii_uppercase();
     if ALIASES.iter().any(|(alias, _)| alias[1..] == name) {
-        return Some(format!("lacks its @; write \"@{}\"", name.to_ascii_lowercase()));
+        let systemd =
+            if name == "WEEKLY" { " for Sunday, or \"0 0 * * MON\" for systemd's weekly" } else { "" };
+        return Some(format!("lacks its @; write \"@{}\"{systemd}", name.to_ascii_lowercase()));
     }
     let (_, fields) = OTHER_ALIASES.iter().find(|(alias, _)| *alias == name)?;
     Some(format!("is no alias; write \"{fields}\""))
@@ -95,10 +108,10 @@ fn other_form(plain: &str) -> Option<String> {
     let bare = plain.strip_prefix("cron(").and_then(|fields| fields.strip_suffix(')')).unwrap_or(plain);
     let with_seconds = format!("0 {bare}");
     let is_it = bare.split_whitespace().count() == 6 && reads(&with_seconds);
-    is_it.then(|| format!("begins with the minute and ends with the year; write \"{with_seconds}\""))
+    is_it.then(|| format!("is in AWS EventBridge's dialect, which begins with the minute and ends with the year; write \"{with_seconds}\""))
 }
 
-/// A comment, or the command of a crontab's line.
+/// A comment or other text behind an expression.
 fn more_behind(plain: &str) -> Option<String> {
     let fields: Vec<&str> = plain.split_whitespace().collect();
     let text_begins = fields.iter().position(|field| is_text(field))?;
@@ -121,5 +134,5 @@ fn sunday(plain: &str) -> Option<String> {
     let names = weekdays::named(weekdays, Dialect::Vixie);
     fields[5] = &names;
     let says_zero = weekdays.contains('0') && reads(&fields.join(" "));
-    says_zero.then(|| format!("has the weekday {weekdays:?}, and with seconds 1 is Sunday; write {names}"))
+    says_zero.then(|| format!("has the weekday {weekdays:?}, counted from 0 as in Spring; with seconds, weekdays count as in Quartz, where 1 is Sunday; write {names}"))
 }

@@ -8,7 +8,9 @@
 //! update may name only one of them.
 
 mod advice;
+mod crontab;
 mod letters;
+mod systemd;
 mod weekdays;
 mod zone;
 
@@ -16,6 +18,7 @@ use super::expression::CronExpression;
 use crate::domain::limits::EXPRESSION_BYTES_MAX;
 use crate::domain::{CronSchedule, FieldError};
 
+pub use weekdays::weekday_note;
 pub use zone::typed_zone;
 
 /// A full-width sign has three bytes and stands for one. What is longer is not looked at for advice.
@@ -49,7 +52,8 @@ pub fn typed_expression(text: &str) -> Result<String, FieldError> {
     }
     match (advice::on(&plain), CronExpression::parse(&plain)) {
         (Some(problem), _) => Err(FieldError::new("cron.expression", problem)),
-        (None, read) => read.map(|cron| cron.as_str().to_owned()),
+        (None, Ok(cron)) => Ok(cron.as_str().to_owned()),
+        (None, Err(wrong)) => Err(FieldError { problem: wrong.problem + &crontab::hint(&plain), ..wrong }),
     }
 }
 

@@ -10,26 +10,38 @@ use crate::domain::FieldError;
 /// Refuses weekdays that are other days from 0 than from 1, if nothing says who counts.
 pub(super) fn check(cron: &CronExpression) -> Result<(), FieldError> {
     let Form::Wall(fields_and_wall) = &cron.form else { return Ok(()) };
-    let (fields, wall) = fields_and_wall.as_ref();
-    let says_who = fields.dialect == Dialect::Vixie || fields.day_of_month.rewritten == "?";
-    if says_who || fields.weekday.is_any {
-        return Ok(());
-    }
-    let weekdays = cron.as_str().split_whitespace().nth(5).unwrap_or_default();
-    let from_zero = CronExpression::parse(&format!("0 0 * * {weekdays}"));
-    let differs = from_zero.is_ok_and(|cron| match cron.form {
-        Form::Wall(theirs) => theirs.1.days != wall.days,
-        Form::Every(_) => false,
-    });
-    if !differs {
-        return Ok(());
-    }
+    let is_quartz = fields_and_wall.0.day_of_month.rewritten == "?";
+    let Some(weekdays) = dialect_dependent(cron).filter(|_| !is_quartz) else { return Ok(()) };
     let (cron, quartz) = (named(weekdays, Dialect::Vixie), named(weekdays, Dialect::Quartz));
     let problem = format!(
         "has the weekday {weekdays:?} and no ?: write {cron}, or ? as day of month; cron and Spring count from 0 and mean \
          {cron}, Quartz counts from 1 and means {quartz}"
     );
     Err(FieldError::new("cron.expression", problem))
+}
+
+/// A note for a valid expression whose weekday digits mean other days in Spring, which also accepts `?`.
+pub fn weekday_note(expression: &str) -> Option<String> {
+    let cron = CronExpression::parse(expression).ok()?;
+    let weekdays = dialect_dependent(&cron)?;
+    let (quartz, spring) = (named(weekdays, Dialect::Quartz), named(weekdays, Dialect::Vixie));
+    Some(format!(
+        "note: the weekday {weekdays:?} is read as {quartz}, as in Quartz; if the expression comes from Spring, write {spring}"
+    ))
+}
+
+/// The weekday field of an expression with seconds, if it means other days when counted from 0.
+fn dialect_dependent(cron: &CronExpression) -> Option<&str> {
+    let Form::Wall(fields_and_wall) = &cron.form else { return None };
+    let (fields, wall) = fields_and_wall.as_ref();
+    if fields.dialect == Dialect::Vixie || fields.weekday.is_any {
+        return None;
+    }
+    let weekdays = cron.as_str().split_whitespace().nth(5)?;
+    match CronExpression::parse(&format!("0 0 * * {weekdays}")).ok()?.form {
+        Form::Wall(from_zero) => (from_zero.1.days != wall.days).then_some(weekdays),
+        Form::Every(_) => None,
+    }
 }
 
 /// The field with names for its numbers: `1-5/2` is `MON-FRI/2` or `SUN-THU/2`.
