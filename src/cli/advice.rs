@@ -3,8 +3,12 @@
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, Error};
 
-/// Puts the right advice in place of clap's, which is to write `-- -la` where `--payload=-la` is meant.
+/// Puts the right advice in place of clap's, which is to write `-- --wiat` where `--payload=--wiat` is meant.
 pub(super) fn correct(error: &mut Error, command: &Command, typed: &[String]) {
+    if let Some(option) = option_without_value(error, typed) {
+        let advice = format!("a value that looks like a flag goes behind an equals sign: {option}=VALUE");
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
+    }
     if error.kind() != ErrorKind::UnknownArgument {
         return;
     }
@@ -20,6 +24,16 @@ pub(super) fn correct(error: &mut Error, command: &Command, typed: &[String]) {
     }
 }
 
+/// The option that lacks its value because a flag follows it.
+fn option_without_value(error: &Error, typed: &[String]) -> Option<String> {
+    let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg) else { return None };
+    let option = option.split(' ').next()?;
+    let is_missing = error.kind() == ErrorKind::InvalidValue
+        && error.get(ContextKind::InvalidValue) == Some(&ContextValue::String(String::new()));
+    let precedes_flag = typed.windows(2).any(|pair| pair[0] == option && pair[1].starts_with('-'));
+    (is_missing && precedes_flag).then(|| option.to_owned())
+}
+
 fn advice(stranger: &str, command: &Command, typed: &[String]) -> Option<String> {
     // clap names the first letter of `-la`.
     let is_it = |word: &&String| *word == stranger || (stranger.len() == 2 && word.starts_with(stranger));
@@ -28,7 +42,7 @@ fn advice(stranger: &str, command: &Command, typed: &[String]) -> Option<String>
     let has = |text: &str| typed.iter().any(|word| word == text);
     if stranger.starts_with('-') {
         return takes_value(command, before.strip_prefix("--")?).then(|| {
-            format!("a value that begins with a dash goes behind an equals sign: {before}={}", quoted(word))
+            format!("a value that looks like a flag goes behind an equals sign: {before}={}", quoted(word))
         });
     }
     if has("--cron") || has("preview") {
@@ -71,8 +85,8 @@ mod tests {
                 .join("\n")
         };
         let lines: [&[&str]; 7] = [
-            &["job", "submit", "sh", "--payload", "-la"],
-            &["job", "submit", "sh", "--payload", "--all of it"],
+            &["job", "submit", "sh", "--payload", "--wait"],
+            &["job", "submit", "sh", "--payload", "--wiat"],
             &["job", "submit", "sh", "echo it's me"],
             &["job", "submit", "sh", "--cron", "0", "0", "2", "*", "*", "?"],
             &["cron", "preview", "0", "0", "2", "*", "*", "?"],
@@ -80,10 +94,11 @@ mod tests {
             &["job", "list", "--stat", "dead"],
         ];
         expect_test::expect![[r#"
-            error: unexpected argument '-l' found
-              tip: a value that begins with a dash goes behind an equals sign: --payload=-la
-            error: unexpected argument '--all of it' found
-              tip: a value that begins with a dash goes behind an equals sign: --payload='--all of it'
+            error: a value is required for '--payload <TEXT>' but none was supplied
+              tip: a value that looks like a flag goes behind an equals sign: --payload=VALUE
+            error: unexpected argument '--wiat' found
+              tip: a similar argument exists: '--wait'
+              tip: a value that looks like a flag goes behind an equals sign: --payload=--wiat
             error: unexpected argument 'echo it's me' found
               tip: what the job is given goes with --payload 'echo it'\''s me'
             error: unexpected argument '0' found

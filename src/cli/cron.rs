@@ -6,12 +6,14 @@ use serde_json::json;
 use super::Global;
 use super::failure::{Failure, Outcome};
 use super::output::{Format, Row, Shape, column, say};
-use super::span::instant;
-use crate::calendar::{preview, typed};
-use crate::domain::{Clock, CronSchedule, DstRule, SystemClock, Timestamp};
+use super::span::TypedTime;
+use crate::calendar::{describe, preview, typed, weekday_note};
+use crate::domain::{Clock, CronSchedule, DstRule, SystemClock};
 
 /// As many instants as `CalendarService` gives.
 const INSTANTS_MAX: usize = 1_000;
+/// The zone of an expression without `--tz`.
+pub(super) const ZONE_DEFAULT: &str = "UTC";
 
 /// Understand cron expressions
 #[derive(Debug, clap::Args)]
@@ -40,9 +42,9 @@ struct Preview {
     /// The expression, in quotes
     #[arg(value_name = "EXPR")]
     expression: String,
-    /// The zone that the expression is read in: an IANA name, or an offset such as GMT+8
-    #[arg(long, default_value = "UTC", value_name = "ZONE")]
-    tz: String,
+    /// The zone of the expression (default: UTC) and of --after: an IANA name, or an offset such as GMT+8
+    #[arg(long, value_name = "ZONE")]
+    tz: Option<String>,
     /// What happens to wall times that a change of the clocks skips or repeats
     #[arg(long, value_enum, ignore_case = true, default_value_t)]
     dst: Dst,
@@ -50,8 +52,8 @@ struct Preview {
     #[arg(short = 'n', long, default_value_t = 10, value_name = "COUNT")]
     count: usize,
     /// Only instants after this one, such as 2031-04-05T06:07:08Z; else after now
-    #[arg(long, value_name = "TIME", value_parser = instant)]
-    after: Option<Timestamp>,
+    #[arg(long, value_name = "TIME")]
+    after: Option<TypedTime>,
 }
 
 /// The DST rules as the command line writes them.
@@ -86,6 +88,15 @@ impl From<Dst> for DstRule {
     }
 }
 
+/// Prints an accepted schedule in words on stderr, so that a user of another cron dialect sees how it was read.
+pub(super) fn explain(expression: &str, time_zone: &str) {
+    let (expression, time_zone) = (expression.into(), time_zone.into());
+    if let Ok(schedule) = typed(&CronSchedule { expression, time_zone, dst: DstRule::Auto }) {
+        say(format_args!("schedule: {}", describe(&schedule)));
+        weekday_note(&schedule.expression).into_iter().for_each(say);
+    }
+}
+
 impl CronCommand {
     pub(super) fn run(self, global: &Global) -> Outcome {
         match self.verb {
@@ -99,12 +110,15 @@ impl Preview {
         if !(1..=INSTANTS_MAX).contains(&self.count) {
             return Err(Failure::usage("--count", format!("is {}; 1 to {INSTANTS_MAX}", self.count)));
         }
-        let after = self.after.unwrap_or_else(|| SystemClock.wall());
-        let schedule = CronSchedule { expression: self.expression, time_zone: self.tz, dst: self.dst.into() };
+        let after = self.after.map(|after| after.resolve("--after", self.tz.as_deref())).transpose()?;
+        let after = after.unwrap_or_else(|| SystemClock.wall());
+        let time_zone = self.tz.unwrap_or_else(|| ZONE_DEFAULT.into());
+        let schedule = CronSchedule { expression: self.expression, time_zone, dst: self.dst.into() };
         let schedule = typed(&schedule).map_err(Failure::Usage)?;
         let shown = preview(&schedule, after, self.count).map_err(Failure::Usage)?;
         if matches!(global.output, Format::Table | Format::Wide) {
             say(&shown.words);
+            weekday_note(&schedule.expression).into_iter().for_each(say);
         }
         let rows: Vec<Row> = shown
             .instants

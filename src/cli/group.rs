@@ -5,8 +5,10 @@ use clap::Subcommand;
 use super::connect::{named, nodes};
 use super::failure::{Failure, Outcome};
 use super::json::{self, Shown};
-use super::output::{Column, Row, Shape, column, say, wide};
+use super::output::{Column, Row, Shape, column, say, warn, wide};
+use super::suggest::nearest;
 use super::{Global, hold};
+use crate::client::JobClient;
 use crate::wire::pb;
 
 /// See, pause, resume and delete node groups
@@ -89,6 +91,27 @@ impl GroupCommand {
                 Ok(())
             }
         }
+    }
+}
+
+/// Warns if a node group has never had a job or a TaskTracker, which usually means that its name is misspelled.
+///
+/// The command's result does not depend on this, so a failed lookup is ignored.
+pub(super) async fn warn_if_unknown(client: &JobClient, name: &str) {
+    let call = async |via, request| nodes(via).list_node_groups(request).await;
+    let Ok(listed) = client.read(pb::ListNodeGroupsRequest::default(), call).await else { return };
+    // Pausing a group creates it, so being listed is not enough.
+    let is_used = |group: &&pb::NodeGroup| {
+        group.tasktrackers_online > 0
+            || group.tasktrackers_offline > 0
+            || group.counts.unwrap_or_default() != Default::default()
+    };
+    let used: Vec<&str> =
+        listed.node_groups.iter().filter(is_used).map(|group| group.name.as_str()).collect();
+    if !used.contains(&name) {
+        let hint = nearest(name, used)
+            .map_or_else(|| "see `raftsman group list`".to_owned(), |near| format!("did you mean {near:?}?"));
+        warn(format_args!("node group {name:?} has no jobs and no TaskTrackers; {hint}"));
     }
 }
 

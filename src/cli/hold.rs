@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::Global;
 use super::connect::{named, nodes};
 use super::failure::{Failure, Outcome};
+use super::group::warn_if_unknown;
 use super::json::{self, Record};
 use super::output::{Row, Shape, column, say};
 use crate::client::JobClient;
@@ -17,7 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 ///
 /// What is ready gathers, what is due ripens (a pause is no misfire, but start deadlines count),
 /// what executes goes on. It holds through failovers and restarts. A group that nobody has heard of
-/// yet may be paused too.
+/// yet may be paused too, with a warning.
 ///
 /// Example:
 ///   raftsman group pause trade --reason 'exchange is down'
@@ -155,6 +156,7 @@ impl Pause {
         };
         let answer = client.call(request, async |via, request| nodes(via).pause_group(request).await).await?;
         let outcome = if answer.changed { "PAUSED" } else { "ALREADY_PAUSED" };
+        warn_if_unknown(&client, &self.group).await;
         print(global, &answer, &self.group, outcome, answer.hold.as_ref())
     }
 }
@@ -166,6 +168,7 @@ impl Resume {
         let answer =
             client.call(request, async |via, request| nodes(via).resume_group(request).await).await?;
         let outcome = if answer.changed { "RESUMED" } else { "NOT_PAUSED" };
+        warn_if_unknown(&client, &self.group).await;
         print(global, &answer, &self.group, outcome, None)
     }
 }

@@ -5,6 +5,7 @@
 
 mod advice;
 mod alarm;
+mod arguments;
 mod audit;
 #[cfg(feature = "server")]
 mod auth;
@@ -39,6 +40,7 @@ mod group;
 mod help;
 mod hold;
 mod import;
+mod ineffective;
 mod job;
 #[cfg(feature = "server")]
 mod jobtracker;
@@ -63,6 +65,7 @@ mod reference;
 mod snapshot;
 mod span;
 mod stop;
+mod suggest;
 mod tasktracker;
 mod tls;
 mod version;
@@ -73,6 +76,7 @@ use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
+use crate::domain::redact_tokens;
 use connect::Connect;
 use failure::{Failure, Outcome};
 use output::{Format, Output};
@@ -183,6 +187,17 @@ enum Command {
     },
 }
 
+#[cfg(feature = "server")]
+impl Command {
+    /// Whether the files that this command creates in a data directory must be private.
+    fn writes_data(&self) -> bool {
+        // Root may check or repair another user's directory, and that user must be able to read the new files.
+        let is_root = rustix::process::geteuid().is_root();
+        matches!(self, Command::Dev(_) | Command::Jobtracker(_) | Command::Snapshot(_))
+            || matches!(self, Command::Doctor(_) | Command::Cluster(_)) && !is_root
+    }
+}
+
 impl Global {
     fn output(&self) -> Output {
         Output { format: self.output, headers: !self.no_headers }
@@ -204,13 +219,14 @@ pub fn main() -> ExitCode {
     if let Some(code) = first_process::look_after_the_others() {
         return code;
     }
-    // clap prints its errors and exits by itself: 2 for a wrong command, 0 for help.
-    let cli = Cli::try_parse().unwrap_or_else(|mut error| {
-        let typed: Vec<String> =
-            std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
-        advice::correct(&mut error, &command(), &typed);
-        error.exit()
-    });
+    let cli = match arguments::parse() {
+        Ok(cli) => cli,
+        Err(failure) => return report(&failure),
+    };
+    #[cfg(feature = "server")]
+    if cli.command.writes_data() {
+        crate::process::private::tighten_umask();
+    }
     #[cfg(feature = "failpoints")]
     let _until_the_end = failpoints::arm();
     #[cfg(feature = "planted-bugs")]
@@ -229,11 +245,13 @@ pub fn main() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => ExitCode::SUCCESS,
-        Err(failure) => {
-            let _unheard = io::stderr().write_all(failure.message().as_bytes());
-            ExitCode::from(failure.exit_code())
-        }
+        Err(failure) => report(&failure),
     }
+}
+
+fn report(failure: &Failure) -> ExitCode {
+    let _closed = io::stderr().write_all(redact_tokens(&failure.message()).as_bytes());
+    ExitCode::from(failure.exit_code())
 }
 
 /// The definition of the command line, for what is made of it.

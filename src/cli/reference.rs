@@ -14,8 +14,10 @@ fn page() -> String {
          is for people, `-o json` and `-o jsonl` for programs, `-o id` for xargs. RAFTSMAN_ADDR says which\n\
          JobTrackers to ask.\n\n\
          A span is `90s`, `1h30m`, `5 min` or `2w`. A time is `2031-04-05T06:07:08Z`, or has another offset; one without is in the\n\
-         time zone of this machine, and stderr says what was understood. States, types and queues are taken in any case, as they\n\
-         are printed.\n\n\
+         zone of `--tz`, or by default in that of this machine, and stderr says what was understood. States, types and queues are\n\
+         taken in any case, as they are printed.\n\n\
+         A value may start with a dash. One that looks like a flag of the command needs an equals sign: `--payload=--wait`.\n\
+         An empty selector, such as `-g ''`, is an error. A flag without effect causes a warning and leaves the exit code alone.\n\n\
          In JSON, `payload` and `result` are the JSON that they are, else their text. Where a usual reader would not get the same\n\
          bytes back from that (a number of 28 digits, blanks, no UTF-8), `payload_base64` or `result_base64` has them. `--raw`\n\
          writes the bytes alone.\n\n",

@@ -1,32 +1,74 @@
-//! Times on the command line: an instant, or a span that is counted back from now. Without an offset they are meant as the
-//! clock on this machine's wall shows them, and what was understood is told.
+//! Times on the command line: an instant, or a span that is counted back from now. A time without an offset is read in the
+//! zone of `--tz`, or by default in that of this machine, and stderr shows the result.
 
 use std::str::FromStr;
 
 use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use super::failure::Failure;
 use super::output::say;
+use crate::calendar::typed_zone;
 use crate::domain::{Clock, Millis, SystemClock, Timestamp};
 use crate::wire::{pb, timestamp};
+
+/// A time as it was typed, for commands that have `--tz`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TypedTime {
+    /// With an offset: `2031-04-05T06:07:08Z`.
+    Absolute(Timestamp),
+    /// Without one: `2031-04-05 06:07`.
+    Civil(DateTime),
+}
+
+impl FromStr for TypedTime {
+    type Err = String;
+    fn from_str(text: &str) -> Result<TypedTime, String> {
+        text.parse().map(TypedTime::Absolute).or_else(|wrong| {
+            let civil = text.trim().parse().map(TypedTime::Civil);
+            civil.map_err(|_| format!("{wrong}, or 2031-04-05T06:07 in the time zone of this machine"))
+        })
+    }
+}
+
+impl TypedTime {
+    /// The instant that the value of `flag` means in the zone `tz`, by default that of this machine.
+    ///
+    /// # Errors
+    /// If the zone is needed and unknown, or the time is before 1970.
+    pub(super) fn resolve(self, flag: &'static str, tz: Option<&str>) -> Result<Timestamp, Failure> {
+        let zone = match (self, tz) {
+            (TypedTime::Civil(_), Some(name)) => {
+                let name = typed_zone(name).map_err(|wrong| Failure::usage("--tz", wrong.problem))?;
+                let zone = TimeZoneDatabase::bundled().get(&name);
+                Some(zone.map_err(|error| Failure::usage("--tz", error.to_string()))?)
+            }
+            _ => None,
+        };
+        self.in_zone(zone.zip(tz)).map_err(|problem| Failure::usage(flag, problem))
+    }
+
+    fn in_zone(self, named: Option<(TimeZone, &str)>) -> Result<Timestamp, String> {
+        let civil = match self {
+            TypedTime::Absolute(at) => return Ok(at),
+            TypedTime::Civil(civil) => civil,
+        };
+        let (at, place) = match named {
+            Some((zone, name)) => (of_zone(civil, &zone)?.0, name.to_owned()),
+            None => of_zone(civil, &TimeZone::system())
+                .map(|(at, name)| (at, format!("this machine ({name})")))?,
+        };
+        say(format_args!("{civil} has no offset: taken as the time of {place}, {at}"));
+        Ok(at)
+    }
+}
 
 /// `2031-04-05T06:07:08Z`, or `2031-04-05 06:07` in the zone of this machine, which it says then: clap reads a value once.
 ///
 /// # Errors
 /// What to write.
 pub(super) fn instant(text: &str) -> Result<Timestamp, String> {
-    let wrong = match text.parse() {
-        Ok(at) => return Ok(at),
-        Err(wrong) => wrong,
-    };
-    let Ok(civil) = text.trim().parse::<DateTime>() else {
-        return Err(format!("{wrong}, or 2031-04-05T06:07 in the time zone of this machine"));
-    };
-    let zone = TimeZone::system();
-    let (at, name) = of_zone(civil, &zone)?;
-    say(format_args!("{text} has no offset: taken as the time of this machine ({name}), {at}"));
-    Ok(at)
+    text.parse::<TypedTime>()?.in_zone(None)
 }
 
 /// The instant at which the clocks of a zone show this, and what the zone is called there.

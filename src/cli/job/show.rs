@@ -4,6 +4,7 @@ use clap::ValueEnum;
 
 use super::super::Global;
 use super::super::failure::{Failure, Outcome};
+use super::super::group::warn_if_unknown;
 use super::super::json::{self, Shown};
 use super::super::output::{Column, Format, Row, Shape, column, wide, write_raw};
 use super::super::page::{Limit, page_size, wants_more};
@@ -259,6 +260,8 @@ impl List {
         let of_runs = self.filter.queue.is_some_and(Queue::is_of_runs);
         // Nothing else shows the counts, and they may cost a call each, which needs a leader.
         let is_counted = matches!(global.output, Format::Json | Format::Jsonl | Format::Wide) && !self.stale;
+        // The lookup of node groups needs a leader, which --stale must not wait for.
+        let group = self.filter.node_group.clone().filter(|_| !self.stale);
         let mut request = self.request(limit)?;
         let mut rows = Vec::new();
         loop {
@@ -273,6 +276,9 @@ impl List {
             }
             request.page_size = page_size(limit, rows.len());
             request.page_token = page.next_page_token;
+        }
+        if let Some(group) = group.filter(|_| rows.is_empty()) {
+            warn_if_unknown(&client, &group).await;
         }
         shown.cut(&mut rows);
         let output = global.output();

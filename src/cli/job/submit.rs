@@ -9,15 +9,15 @@ use serde_json::json;
 
 use super::super::Global;
 use super::super::connect::{fresh_name, jobs};
-use super::super::cron::Dst;
+use super::super::cron::{Dst, ZONE_DEFAULT, explain};
 use super::super::failure::{Failure, Outcome};
 use super::super::json::word;
 use super::super::output::{Row, Shape, column, say};
-use super::super::span::instant;
+use super::super::span::TypedTime;
 use super::NODE_GROUP_DEFAULT;
 use super::wait::End;
 use crate::client::SubmitOutcome;
-use crate::domain::{DstRule, Millis, Timestamp, limits};
+use crate::domain::{DstRule, Millis, limits};
 use crate::wire::{duration, pb, timestamp};
 
 /// Submit a job
@@ -70,9 +70,10 @@ pub(super) struct Submit {
     /// Run it at each instant of an expression; see `raftsman cron preview`
     #[arg(long, value_name = "EXPR", group = "schedule")]
     cron: Option<String>,
-    /// The zone of --cron: an IANA name, or an offset such as GMT+8
-    #[arg(long, value_name = "ZONE", default_value = "UTC", requires = "cron")]
-    tz: String,
+    /// The zone of --cron (default: UTC), or of --at and --first (default: this machine's): an IANA name, or an offset such
+    /// as GMT+8
+    #[arg(long, value_name = "ZONE", requires = "schedule")]
+    tz: Option<String>,
     /// What --cron does when the clocks change
     #[arg(long, value_enum, ignore_case = true, default_value_t, requires = "cron")]
     dst: Dst,
@@ -83,11 +84,11 @@ pub(super) struct Submit {
     #[arg(long, value_name = "COUNT", requires = "every", allow_negative_numbers = true)]
     count: Option<i64>,
     /// The first instant with --every; else now
-    #[arg(long, value_name = "TIME", value_parser = instant, requires = "every")]
-    first: Option<Timestamp>,
+    #[arg(long, value_name = "TIME", requires = "every")]
+    first: Option<TypedTime>,
     /// Run it once, not before this time, such as 2031-04-05T06:07:08Z
-    #[arg(long, value_name = "TIME", value_parser = instant, group = "schedule")]
-    at: Option<Timestamp>,
+    #[arg(long, value_name = "TIME", group = "schedule")]
+    at: Option<TypedTime>,
     /// Run it once, not before so long from now, such as 5m
     #[arg(long = "in", value_name = "SPAN", group = "schedule")]
     delay: Option<Millis>,
@@ -213,14 +214,14 @@ impl Submit {
         let payload = self.take_payload()?;
         let end = self.wait.then_some(End { global, timeout: self.wait_timeout, raw: self.raw });
         if let Some(directory) = self.fail_store.take() {
-            return submit_or_save(global, self.into_job(payload), &directory, end).await;
+            return submit_or_save(global, self.into_job(payload)?, &directory, end).await;
         }
         let request_id = self.request_id.take();
         // A request that is repeated by its name must be the same, so a task id is not made up anew.
         self.task_id = self.task_id.take().or_else(|| request_id.clone());
         let request_id = request_id.unwrap_or_else(fresh_name);
-        let job = self.into_job(payload);
-        let task_id = job.task_id.clone();
+        let job = self.into_job(payload)?;
+        let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
 
         let client = global.connect.client().await?;
         let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
@@ -232,6 +233,7 @@ impl Submit {
             return Err(refused(refusal));
         }
         let outcome = word(result.outcome().as_str_name(), "SUBMIT_OUTCOME_");
+        explain_schedule(schedule.as_ref(), outcome);
         if let Some(end) = end {
             say(format!("job {} {}, waiting", result.job_id, outcome.to_lowercase()));
             return end.of(&client, &result.job_id).await;
@@ -269,10 +271,10 @@ impl Submit {
         Ok(bytes.into())
     }
 
-    fn into_job(self, payload: Bytes) -> pb::Job {
+    fn into_job(self, payload: Bytes) -> Result<pb::Job, Failure> {
         let is_json = !payload.is_empty() && serde_json::from_slice::<serde_json::Value>(&payload).is_ok();
         let guessed = if is_json { "application/json" } else { "" };
-        pb::Job {
+        Ok(pb::Job {
             task_id: self.task_id.clone().unwrap_or_else(fresh_name),
             node_group: self.node_group.clone(),
             kind: self.kind.clone(),
@@ -281,7 +283,7 @@ impl Submit {
             params: self.params.iter().cloned().collect(),
             secret_params: self.secret_params.iter().cloned().collect(),
             priority: Some(self.priority),
-            schedule: self.schedule(),
+            schedule: self.schedule()?,
             retry: Some(self.retry()),
             run_timeout: self.timeout.map(duration),
             start_deadline: self.start_deadline.map(duration),
@@ -294,28 +296,25 @@ impl Submit {
             trace: self
                 .traceparent
                 .map(|traceparent| pb::TraceContext { traceparent, tracestate: String::new() }),
-        }
+        })
     }
 
-    fn schedule(&self) -> Option<pb::job::Schedule> {
+    fn schedule(&self) -> Result<Option<pb::job::Schedule>, Failure> {
+        let resolve = |time: Option<TypedTime>, flag| {
+            time.map(|time| time.resolve(flag, self.tz.as_deref()).map(timestamp)).transpose()
+        };
         if let Some(expression) = self.cron.clone() {
             let dst = pb::DstRule::from(DstRule::from(self.dst)).into();
-            return Some(pb::job::Schedule::Cron(pb::CronSchedule {
-                expression,
-                time_zone: self.tz.clone(),
-                dst,
-            }));
+            let time_zone = self.tz.clone().unwrap_or_else(|| ZONE_DEFAULT.into());
+            return Ok(Some(pb::job::Schedule::Cron(pb::CronSchedule { expression, time_zone, dst })));
         }
         if let Some(every) = self.every {
-            let (interval, first_time) = (Some(duration(every)), self.first.map(timestamp));
-            return Some(pb::job::Schedule::Repeat(pb::RepeatSchedule {
-                interval,
-                count: self.count,
-                first_time,
-            }));
+            let (interval, first_time) = (Some(duration(every)), resolve(self.first, "--first")?);
+            let repeat = pb::RepeatSchedule { interval, count: self.count, first_time };
+            return Ok(Some(pb::job::Schedule::Repeat(repeat)));
         }
-        let at = self.at.map(|at| pb::job::Schedule::TriggerTime(timestamp(at)));
-        at.or_else(|| self.delay.map(|delay| pb::job::Schedule::TriggerDelay(duration(delay))))
+        let at = resolve(self.at, "--at")?.map(pb::job::Schedule::TriggerTime);
+        Ok(at.or_else(|| self.delay.map(|delay| pb::job::Schedule::TriggerDelay(duration(delay)))))
     }
 
     fn retry(&self) -> pb::RetryPolicy {
@@ -353,6 +352,15 @@ impl From<Misfire> for pb::misfire_policy::Policy {
     }
 }
 
+/// Prints a cron schedule in words, unless an existing job kept its own.
+fn explain_schedule(schedule: Option<&pb::job::Schedule>, outcome: &str) {
+    if let Some(pb::job::Schedule::Cron(cron)) = schedule
+        && outcome != "EXISTS"
+    {
+        explain(&cron.expression, &cron.time_zone);
+    }
+}
+
 /// What became of a submit.
 struct Submitted<'a> {
     job_id: &'a str,
@@ -381,7 +389,7 @@ impl Submitted<'_> {
 
 /// With a FailStore: behind what it holds already, and into it if nobody answers.
 async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Option<End<'_>>) -> Outcome {
-    let task_id = job.task_id.clone();
+    let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
     let client = global.connect.saving_client(directory)?;
     let job = client.submit_job(job).await?;
     let outcome = match job.outcome() {
@@ -390,6 +398,7 @@ async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Op
         SubmitOutcome::Replaced => "REPLACED",
         SubmitOutcome::SavedLocally => "SAVED_LOCALLY",
     };
+    explain_schedule(schedule.as_ref(), outcome);
     let saved = job.outcome() == SubmitOutcome::SavedLocally;
     if let Some(end) = end.filter(|_| !saved) {
         say(format!("job {} {}, waiting", job.id(), outcome.to_lowercase()));
@@ -424,6 +433,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
+    use crate::domain::Timestamp;
 
     #[derive(Parser)]
     struct Line {
@@ -435,7 +445,7 @@ mod tests {
         let line = ["submit"].iter().chain(line);
         let mut submit = Line::try_parse_from(line).unwrap_or_else(|error| panic!("{error}")).submit;
         let payload = submit.take_payload().expect("the payload can be read");
-        submit.into_job(payload)
+        submit.into_job(payload).expect("the times can be read")
     }
 
     fn refused(line: &[&str]) -> String {

@@ -2,15 +2,15 @@
 
 use super::super::Global;
 use super::super::connect::{jobs, named};
-use super::super::cron::Dst;
+use super::super::cron::{Dst, explain};
 use super::super::failure::{Failure, Outcome};
 use super::super::json::{job_state, shown, word};
 use super::super::output::{Row, Shape, column};
-use super::super::span::instant;
+use super::super::span::TypedTime;
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
 use super::target::Target;
 use crate::client::JobRef;
-use crate::domain::{DstRule, Millis, Timestamp};
+use crate::domain::{DstRule, Millis};
 use crate::wire::{duration, pb, timestamp};
 use bytes::Bytes;
 
@@ -68,8 +68,8 @@ pub(super) struct Update {
     /// Of a cron job: the expression
     #[arg(long, value_name = "EXPR", conflicts_with_all = ["every", "count", "first", "at", "delay"])]
     cron: Option<String>,
-    /// Of a cron job: the zone, by an IANA name or an offset such as GMT+8
-    #[arg(long, value_name = "ZONE", conflicts_with_all = ["every", "count", "first", "at", "delay"])]
+    /// The zone of a cron job, or of --at and --first: an IANA name, or an offset such as GMT+8
+    #[arg(long, value_name = "ZONE", conflicts_with = "delay")]
     tz: Option<String>,
     /// Of a cron job: what it does when the clocks change
     #[arg(long, value_enum, ignore_case = true, conflicts_with_all = ["every", "count", "first", "at", "delay"])]
@@ -81,11 +81,11 @@ pub(super) struct Update {
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true, conflicts_with_all = ["at", "delay"])]
     count: Option<i64>,
     /// Of a repeat job: the next instant
-    #[arg(long, value_name = "TIME", value_parser = instant, conflicts_with_all = ["at", "delay"])]
-    first: Option<Timestamp>,
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["at", "delay"])]
+    first: Option<TypedTime>,
     /// Of a job with a trigger time: not before this time
-    #[arg(long, value_name = "TIME", value_parser = instant, conflicts_with = "delay")]
-    at: Option<Timestamp>,
+    #[arg(long, value_name = "TIME", conflicts_with = "delay")]
+    at: Option<TypedTime>,
     /// Of a job with a trigger time: not before so long from now
     #[arg(long = "in", value_name = "SPAN")]
     delay: Option<Millis>,
@@ -186,7 +186,8 @@ impl Update {
             }
         };
         let (expected_revision, reason) = (self.revision, self.reason.clone());
-        let changes = self.changes();
+        let changes_cron = self.cron.is_some();
+        let changes = self.changes()?;
         if changes.paths.is_empty() {
             return Err(Failure::usage("--priority", "or another field is missing; see --help for all"));
         }
@@ -208,10 +209,25 @@ impl Update {
             let row = Row { id: answer.job_id.clone(), cells, json };
             global.output().print(Shape::One, &columns, &[row])?;
         }
-        updated(&answer)
+        updated(&answer)?;
+        // The job keeps its zone unless --tz is given, so the stored schedule is read back. The update stands if that fails.
+        if changes_cron
+            && let Ok(job) = client.get(answer.job_id.as_str()).await
+            && let Some(pb::job::Schedule::Cron(cron)) = job.spec.and_then(|spec| spec.schedule)
+        {
+            explain(&cron.expression, &cron.time_zone);
+        }
+        Ok(())
     }
 
-    fn changes(self) -> Changes {
+    fn changes(self) -> Result<Changes, Failure> {
+        let resolve = |time: Option<TypedTime>, flag| time.map(|time| time.resolve(flag, self.tz.as_deref()));
+        let (first, at) =
+            (resolve(self.first, "--first").transpose()?, resolve(self.at, "--at").transpose()?);
+        let cron_zone = self.tz.filter(|_| first.is_none() && at.is_none());
+        if cron_zone.is_some() && (self.every.is_some() || self.count.is_some()) {
+            return Err(Failure::usage("--tz", "needs --first on a repeat job: an interval has no zone"));
+        }
         let mut changes = Changes::default();
         changes.set("node_group", self.move_to, |job, group| job.node_group = group);
         changes.set("kind", self.kind, |job, kind| job.kind = kind);
@@ -225,14 +241,14 @@ impl Update {
             .set("secret_params", secrets, |job, secrets| job.secret_params = secrets.into_iter().collect());
         changes.set("priority", self.priority, |job, priority| job.priority = Some(priority));
         changes.cron("cron.expression", self.cron, |cron, expression| cron.expression = expression);
-        changes.cron("cron.time_zone", self.tz, |cron, zone| cron.time_zone = zone);
+        changes.cron("cron.time_zone", cron_zone, |cron, zone| cron.time_zone = zone);
         changes.cron("cron.dst", self.dst, |cron, dst| {
             cron.dst = pb::DstRule::from(DstRule::from(dst)).into();
         });
         changes.repeat("repeat.interval", self.every, |it, every| it.interval = Some(duration(every)));
         changes.repeat("repeat.count", self.count, |it, count| it.count = Some(count));
-        changes.repeat("repeat.first_time", self.first, |it, at| it.first_time = Some(timestamp(at)));
-        changes.set("trigger_time", self.at, |job, at| {
+        changes.repeat("repeat.first_time", first, |it, at| it.first_time = Some(timestamp(at)));
+        changes.set("trigger_time", at, |job, at| {
             job.schedule = Some(pb::job::Schedule::TriggerTime(timestamp(at)));
         });
         changes.set("trigger_delay", self.delay, |job, delay| {
@@ -256,7 +272,7 @@ impl Update {
         let hears = (self.no_feedback || self.feedback.is_some()).then_some(self.feedback.is_some());
         changes.set("need_feedback", hears, |job, hears| job.need_feedback = hears);
         changes.set("submit_node_group", self.feedback, |job, group| job.submit_node_group = group);
-        changes
+        Ok(changes)
     }
 }
 
@@ -311,7 +327,11 @@ mod tests {
 
     fn changes(line: &str) -> Changes {
         let words = std::iter::once("update").chain(line.split(' '));
-        Line::try_parse_from(words).unwrap_or_else(|error| panic!("{error}")).update.changes()
+        Line::try_parse_from(words)
+            .unwrap_or_else(|error| panic!("{error}"))
+            .update
+            .changes()
+            .expect("it is valid")
     }
 
     #[test]
