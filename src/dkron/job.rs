@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use serde_json::{Deserializer, Map, Value};
 
+use crate::import::snake;
+
 /// What Dkron computes, and what stands there twice.
 const COMPUTED: [&str; 7] =
     ["id", "success_count", "error_count", "last_success", "last_error", "status", "next"];
@@ -32,6 +34,8 @@ pub struct Job {
     pub(super) expires_at: String,
     /// When it was to run next.
     pub(super) next: String,
+    /// When it last succeeded and last failed.
+    pub(super) last_runs: [String; 2],
     pub(super) processors: Vec<String>,
     /// Fields that this version does not know, and that say something.
     pub(super) others: Vec<String>,
@@ -56,8 +60,15 @@ pub fn read(text: &str) -> Result<Vec<Job>, String> {
         };
         for value in values {
             match value {
-                Value::Object(object) if object.contains_key("name") => jobs.push(Job::read(object)),
-                _ => return Err("is JSON, but not the answer of GET /v1/jobs".into()),
+                Value::Object(object) if object.keys().any(|key| snake(key) == "name") => {
+                    jobs.push(Job::read(object))
+                }
+                _ => {
+                    let number = jobs.len() + 1;
+                    return Err(format!(
+                        "is JSON, but not the answer of GET /v1/jobs: entry {number} has no name"
+                    ));
+                }
             }
         }
     }
@@ -66,6 +77,9 @@ pub fn read(text: &str) -> Result<Vec<Job>, String> {
 
 impl Job {
     fn read(object: Map<String, Value>) -> Job {
+        // Go's structs are also printed with their own names: `ExecutorConfig`, `DisplayName`.
+        let key = |key: String| snake(&key).replace("display_name", "displayname");
+        let object = object.into_iter().map(|(name, value)| (key(name), value)).collect();
         let mut fields = Fields { object, wrong: Vec::new() };
         let mut job = Job {
             name: fields.text("name"),
@@ -73,12 +87,12 @@ impl Job {
             timezone: fields.text("timezone"),
             disabled: fields.flag("disabled"),
             ephemeral: fields.flag("ephemeral"),
-            concurrency: fields.text("concurrency"),
-            executor: fields.text("executor"),
+            concurrency: fields.text("concurrency").trim().to_ascii_lowercase(),
+            executor: fields.text("executor").trim().to_owned(),
             executor_config: fields.texts("executor_config"),
             tags: fields.texts("tags"),
             metadata: fields.texts("metadata"),
-            retries: fields.text("retries").parse().unwrap_or(0),
+            retries: fields.count("retries"),
             parent_job: fields.text("parent_job"),
             dependent_jobs: fields.names("dependent_jobs"),
             displayname: fields.text("displayname"),
@@ -87,6 +101,7 @@ impl Job {
             starts_at: fields.text("starts_at"),
             expires_at: fields.text("expires_at"),
             next: fields.text("next"),
+            last_runs: [fields.text("last_success"), fields.text("last_error")],
             processors: fields.names("processors"),
             ..Job::default()
         };
@@ -119,7 +134,26 @@ impl Fields {
     }
 
     fn flag(&mut self, name: &str) -> bool {
-        self.text(name) == "true"
+        match self.text(name).trim().to_ascii_lowercase().as_str() {
+            "true" | "1" | "yes" => true,
+            "false" | "0" | "no" | "" => false,
+            other => {
+                self.wrong.push(format!("{name} is {other:?}, neither true nor false"));
+                false
+            }
+        }
+    }
+
+    fn count(&mut self, name: &str) -> u32 {
+        let text = self.text(name);
+        let digits = text.trim().trim_end_matches(".0");
+        if digits.is_empty() {
+            return 0;
+        }
+        digits.parse().unwrap_or_else(|_| {
+            self.wrong.push(format!("{name} is {text:?}, which is not a whole number"));
+            0
+        })
     }
 
     fn texts(&mut self, name: &str) -> BTreeMap<String, String> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::job::{Job, JobsOfFile};
 use super::schedule::{self, When};
 use super::script::{self, Script};
-use crate::domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Schedule, Timestamp};
+use crate::domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Schedule, Timestamp, limits};
 use crate::import::{Carried, Entry, Fate, Grid, Note, Plan, Reason, Zone, cron};
 use crate::wire::{JSON, duration, pb};
 
@@ -44,11 +44,17 @@ impl Default for Options {
 pub fn needs_zone(files: &[JobsOfFile]) -> bool {
     let needs = |job: &Job| match schedule::read(&job.schedule, &job.name) {
         Ok(When::Cron { zone, is_descriptor, .. }) => {
-            job.parent_job.is_empty() && zone.is_none() && (is_descriptor || job.timezone.is_empty())
+            job.parent_job.is_empty() && own_zone(job, zone, is_descriptor).is_none()
         }
         Ok(_) | Err(_) => false,
     };
     files.iter().any(|(_, jobs)| jobs.iter().any(needs))
+}
+
+/// The zone that a schedule or its job names; `None` for that of the servers, which Go calls `Local`.
+fn own_zone(job: &Job, of_schedule: Option<String>, is_descriptor: bool) -> Option<String> {
+    let of_job = Some(job.timezone.clone()).filter(|zone| !zone.is_empty() && !is_descriptor);
+    of_schedule.or(of_job).filter(|zone| !zone.eq_ignore_ascii_case("Local"))
 }
 
 /// Decides about all jobs as they stand at `now`.
@@ -116,6 +122,7 @@ fn carry(
         schedule: Some(schedule.into()),
         retry: Some(RetryPolicy { retries_max: job.retries, backoff }.into()),
         run_timeout: work.timeout.map(duration),
+        start_deadline: grace_period(job).map(duration),
         rely_on_previous_cycle: Some(job.concurrency == "forbid"),
         ..pb::Job::default()
     };
@@ -123,6 +130,14 @@ fn carry(
         format!("{:?}", (&job.name, &job.schedule, &job.timezone, &job.executor, &job.executor_config));
     let carried = Carried::checked(carried, "dkron", &content, now)?;
     Ok(Carried { suspended: job.disabled || starts_later, grid, ..carried })
+}
+
+/// How late an `@after` job may start. Without any grace, or with more than a deadline can be, it is like `@at`.
+fn grace_period(job: &Job) -> Option<Millis> {
+    match schedule::read(&job.schedule, &job.name) {
+        Ok(When::After(_, grace)) if (1..=limits::SPAN_MS_MAX).contains(&grace.get()) => Some(grace),
+        _ => None,
+    }
 }
 
 fn schedule(
@@ -145,15 +160,32 @@ fn schedule(
             Err(Note::new(Reason::CronNoFuture, format!("it was to run once, at {at}")))
         }
         When::At(at) => Ok((Schedule::TriggerTime(at), None)),
+        When::After(at, grace) => {
+            let has_run = job.last_runs.iter().any(|run| run.parse().is_ok_and(|run: Timestamp| run >= at));
+            if has_run || at + grace <= now {
+                return Err(Note::new(Reason::CronNoFuture, format!("it was to run once, at {at}")));
+            }
+            if at < now {
+                notes.push(Note::new(Reason::OverdueRunsNow, format!("was due at {at}")));
+            }
+            Ok((Schedule::TriggerTime(at), None))
+        }
         When::Every(interval) => {
+            if !job.next.is_empty()
+                && job.next.parse::<Timestamp>().is_err()
+                && !job.next.starts_with("0001-")
+            {
+                let told =
+                    format!("next {:?} is not an RFC 3339 time: the interval counts from now", job.next);
+                notes.push(Note::new(Reason::NotCarried, told));
+            }
             let grid = Grid { origin: job.next.parse().unwrap_or(now), interval };
             let first = Some(grid.next_after(now));
             Ok((Schedule::Repeat(RepeatSchedule { interval, count: None, first }), Some(grid)))
         }
         When::Cron { expression, zone, is_descriptor } => {
-            let of_job = Some(job.timezone.clone()).filter(|zone| !zone.is_empty() && !is_descriptor);
-            let name = zone.or(of_job).or_else(|| options.zone.name.clone());
-            if job.schedule.contains('~') {
+            let name = own_zone(job, zone, is_descriptor).or_else(|| options.zone.name.clone());
+            if job.schedule.contains('~') || schedule::has_oversized_step(&job.schedule) {
                 notes.push(Note::new(
                     Reason::CronAsItRan,
                     format!("{:?} ran as {expression:?}", job.schedule),
@@ -207,11 +239,12 @@ struct Work {
 
 fn work(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Work, Note> {
     let impossible = |problem| Note::new(Reason::NoCounterpart, problem);
-    let script = match job.executor.as_str() {
+    let script = match job.executor.to_ascii_lowercase().as_str() {
         "shell" => script::shell(&job.executor_config, &job.name).map_err(impossible)?,
         "http" => script::http(&job.executor_config).map_err(impossible)?,
         "" => return Err(Note::new(Reason::RowUnreadable, "executor is missing")),
-        other => {
+        _ => {
+            let other = &job.executor;
             let told = format!(
                 "executor {other}: a TaskTracker must take kind {other}; the payload is executor_config"
             );
@@ -246,7 +279,7 @@ fn note_differences(job: &Job, now: Timestamp, notes: &mut Vec<Note>) -> Result<
         Some(at) => note(format!("expires_at {at}: cancel it then")),
         None => {}
     }
-    if job.ephemeral && !job.schedule.starts_with("@at") {
+    if job.ephemeral && !["@at", "@after"].iter().any(|once| job.schedule.starts_with(once)) {
         note("ephemeral: it goes on after its first success".into());
     }
     if !job.dependent_jobs.is_empty() {

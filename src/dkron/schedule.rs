@@ -7,6 +7,8 @@ use crate::domain::{Millis, Timestamp};
 pub(super) enum When {
     Manually,
     At(Timestamp),
+    /// Once at this time, or late within the grace period.
+    After(Timestamp, Millis),
     Every(Millis),
     Cron {
         expression: String,
@@ -32,38 +34,81 @@ const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 const DAY: usize = 3;
 const WEEKDAY: usize = 5;
 
+/// The first and last value of each field.
+const RANGES: [(u64, u64); 6] = [(0, 59), (0, 59), (0, 23), (1, 31), (1, 12), (0, 6)];
+
 /// What `~` stands for in each field: so many values from the first on.
 const HASHED: [(u64, u64); 6] = [(60, 0), (60, 0), (24, 0), (28, 1), (12, 1), (7, 0)];
 
 /// # Errors
 /// What is wrong with it.
 pub(super) fn read(schedule: &str, job: &str) -> Result<When, String> {
-    let schedule = schedule.trim();
-    let cron =
-        |expression: &str| When::Cron { expression: expression.into(), zone: None, is_descriptor: true };
-    if let Some((_, expression)) = DESCRIPTORS.iter().find(|(name, _)| *name == schedule) {
-        return Ok(cron(expression));
+    let (zone, schedule) = split_zone(schedule.trim());
+    let (word, argument) = schedule.split_once(char::is_whitespace).unwrap_or((schedule, ""));
+    let (word, argument) = (word.to_ascii_lowercase(), argument.trim());
+    let time =
+        |text: &str| text.trim().parse::<Timestamp>().map_err(|wrong| format!("{word} {text}: {wrong}"));
+    if let Some((_, expression)) = DESCRIPTORS.iter().find(|(name, _)| *name == word && argument.is_empty()) {
+        return Ok(When::Cron { expression: (*expression).into(), zone, is_descriptor: true });
     }
-    match schedule.split_once(' ') {
-        None if schedule == "@manually" => return Ok(When::Manually),
-        Some(("@at", at)) => {
-            let at = at.trim().parse::<Timestamp>().map_err(|wrong| format!("@at {at}: {wrong}"))?;
-            return Ok(When::At(at));
+    match word.as_str() {
+        "@manually" => Ok(When::Manually),
+        "@at" => time(argument).map(When::At),
+        "@after" => {
+            let (at, grace) = argument
+                .split_once('<')
+                .ok_or_else(|| format!("{schedule:?} has no grace period such as <PT2H"))?;
+            Ok(When::After(time(at)?, grace_period(grace.trim())?))
         }
-        Some(("@every", span)) => {
-            let span: Millis = span.trim().parse()?;
+        "@every" => {
+            let span: Millis = argument.parse()?;
             // Whole seconds, and at least one.
-            return Ok(When::Every(Millis::from_secs((span.get() / 1000).max(1))));
+            Ok(When::Every(Millis::from_secs((span.get() / 1000).max(1))))
         }
-        _ if schedule.starts_with('@') => return Err(format!("{schedule:?} is not known")),
-        _ => {}
+        _ if word.starts_with('@') => Err(format!(
+            "{schedule:?} is not a schedule of Dkron, which has six fields, @daily and its like, @every, @at and @after"
+        )),
+        _ => Ok(When::Cron { expression: fields(schedule, job)?, zone, is_descriptor: false }),
     }
+}
+
+/// The zone of `CRON_TZ=ZONE` or `TZ=ZONE`, and the schedule behind it.
+fn split_zone(schedule: &str) -> (Option<String>, &str) {
     let zoned = schedule.strip_prefix("CRON_TZ=").or_else(|| schedule.strip_prefix("TZ="));
-    let (zone, expression) = match zoned.and_then(|rest| rest.split_once(' ')) {
-        Some((zone, expression)) => (Some(zone.to_owned()), expression),
+    match zoned.and_then(|rest| rest.split_once(char::is_whitespace)) {
+        Some((zone, schedule)) => (Some(zone.to_owned()), schedule.trim_start()),
         None => (None, schedule),
+    }
+}
+
+/// An ISO 8601 duration, with a month as 30 days and a year as 365.
+fn grace_period(text: &str) -> Result<Millis, String> {
+    let wrong = || format!("{text:?} is not an ISO 8601 duration such as PT2H");
+    let span: jiff::Span = text.parse().map_err(|_| wrong())?;
+    let days = 365 * i64::from(span.get_years()) + 30 * i64::from(span.get_months());
+    let rest = span.years(0).months(0).to_duration(jiff::SpanRelativeTo::days_are_24_hours());
+    let ms = i128::from(days) * 86_400_000 + rest.map_err(|_| wrong())?.as_millis();
+    u64::try_from(ms).map(Millis::new).map_err(|_| wrong())
+}
+
+/// Whether a step is so large that only the first value of its range ever matched, as in `*/90` for the seconds.
+pub(super) fn has_oversized_step(schedule: &str) -> bool {
+    let (_, expression) = split_zone(schedule.trim());
+    expression
+        .split_whitespace()
+        .zip(RANGES)
+        .any(|(field, range)| without_oversized_steps(field, range) != field)
+}
+
+fn without_oversized_steps(field: &str, (first, last): (u64, u64)) -> String {
+    let item = |item: &str| match item.split_once('/') {
+        Some((range, step)) if step.parse::<u64>().is_ok_and(|step| step > last - first) => {
+            let start = range.split('-').next().unwrap_or(range);
+            if start == "*" || start == "?" { first.to_string() } else { start.to_owned() }
+        }
+        _ => item.to_owned(),
     };
-    Ok(When::Cron { expression: fields(expression, job)?, zone, is_descriptor: false })
+    field.split(',').map(item).collect::<Vec<_>>().join(",")
 }
 
 /// The six fields as Raftsman reads them: as a crontab where the second is 0, so that days and weekdays keep their meaning.
@@ -73,6 +118,8 @@ fn fields(expression: &str, job: &str) -> Result<String, String> {
         .split_whitespace()
         .zip(HASHED)
         .map(|(field, (values, first))| field.replace('~', &(hash % values + first).to_string()))
+        .zip(RANGES)
+        .map(|(field, range)| without_oversized_steps(&field.replace("?/", "*/"), range))
         .collect();
     if expression.split_whitespace().count() != HASHED.len() {
         return Err(format!("{expression:?} has not Dkron's 6 fields"));

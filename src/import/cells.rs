@@ -56,6 +56,10 @@ impl<'a> Cells<'a> {
 fn written_out(text: &str) -> Option<String> {
     let (number, power) = text.split_once("E+").unwrap_or((text, "0"));
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    // `1.000` is a thousand in many countries.
+    if power == "0" && fraction.len() == 3 && whole.len() <= 3 && whole != "0" {
+        return None;
+    }
     let (moved, rest) = fraction.split_at_checked(power.parse().ok()?)?;
     let digits = format!("{whole}{moved}");
     let is_whole = rest.bytes().all(|digit| digit == b'0') && digits.parse::<i64>().is_ok();

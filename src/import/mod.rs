@@ -48,4 +48,9 @@ pub trait Tables: Clone + fmt::Display {
 
     /// Columns without which a row would silently be another job.
     fn needs(&self) -> &'static [&'static str];
+
+    /// Whether the columns that the table `has` show a version of the scheduler in which `column` did not exist yet.
+    fn predates(&self, _column: &str, _has: impl Fn(&str) -> bool) -> bool {
+        false
+    }
 }

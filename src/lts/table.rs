@@ -25,11 +25,18 @@ const WHOLE_NAMES: [(&str, Table); 4] = [
     ("lts_suspend_job_queue", Table::Suspend),
     ("lts_executing_job_queue", Table::Executing),
 ];
-const EXECUTABLE_PREFIX: &str = "lts_wjq_";
+/// The second is the name in early versions of LTS 1.6.
+const EXECUTABLE_PREFIXES: [&str; 2] = ["lts_wjq_", "lts_executable_job_queue"];
 
 /// How the names of LTS's other tables begin: logs, feedback, node groups, what the console draws.
-const OTHERS: [&str; 5] =
-    ["lts_job_log_po", "lts_fjq_", "lts_job_feedback", "lts_node_group_store", "lts_admin_"];
+const OTHERS: [&str; 6] = [
+    "lts_job_log_po",
+    "lts_fjq_",
+    "lts_feedback_job_queue",
+    "lts_job_feedback",
+    "lts_node_group_store",
+    "lts_admin_",
+];
 
 /// The columns of all five.
 static SHAPE: Shape = Shape {
@@ -76,7 +83,9 @@ impl Tables for Table {
     fn of_file(name: &str) -> Option<Table> {
         let name = name.to_ascii_lowercase();
         let whole = WHOLE_NAMES.into_iter().find(|(table, _)| name.contains(table)).map(|(_, table)| table);
-        whole.or_else(|| name.contains(EXECUTABLE_PREFIX).then_some(Table::Executable))
+        whole.or_else(|| {
+            EXECUTABLE_PREFIXES.iter().any(|prefix| name.contains(prefix)).then_some(Table::Executable)
+        })
     }
 
     fn is_without_jobs(name: &str) -> bool {
@@ -97,6 +106,15 @@ impl Tables for Table {
             Table::Suspend => &["ext_params", "cron_expression", "repeat_count"],
             Table::Executing => &[],
         }
+    }
+
+    /// Early versions of LTS 1.6 had no repeat jobs. A later table that lost `repeat_count` still has its other new columns.
+    fn predates(&self, column: &str, has: impl Fn(&str) -> bool) -> bool {
+        let later = ["job_type", "real_task_id", "repeat_interval", "repeated_count", "rely_on_prev_cycle"];
+        column == "repeat_count"
+            && *self != Table::Repeat
+            && has("gmt_created")
+            && !later.into_iter().any(has)
     }
 }
 

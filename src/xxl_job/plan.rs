@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::row::{Row, When};
+use super::row::{Row, When, plain_id};
 use super::script::script;
 use super::table::Table;
 use crate::domain::{
@@ -63,7 +63,7 @@ pub fn plan(files: &[(Arc<str>, Table, Vec<Record>)], options: &Options, now: Ti
     let mut desk = Desk { options, now, groups: options.node_groups.clone(), parents: BTreeMap::new() };
     for (_, group) in of_table(Table::Group) {
         let name = group.get("app_name").or_else(|| group.get("appname"));
-        if let (Some(id), Some(name)) = (group.get("id"), name) {
+        if let (Some(id), Some(name)) = (group.get("id").map(plain_id), name) {
             desk.groups.entry(id.to_owned()).or_insert_with(|| name.to_owned());
         }
     }
@@ -79,8 +79,8 @@ pub fn plan(files: &[(Arc<str>, Table, Vec<Record>)], options: &Options, now: Ti
 
 impl Desk<'_> {
     fn entry(&self, file: &Arc<str>, record: &Record, row: Result<Row, Note>) -> Entry {
-        let id = record.get("id").unwrap_or_default();
-        let group = record.get("job_group").and_then(|group| self.group(group)).unwrap_or_default();
+        let id = record.get("id").map(plain_id).unwrap_or_default();
+        let group = record.get("job_group").and_then(|group| self.group(plain_id(group))).unwrap_or_default();
         let mut notes = Vec::new();
         let fate = match row.and_then(|row| self.job(&row, &group, &mut notes)) {
             Ok(carried) => Fate::Carry(Box::new(carried)),

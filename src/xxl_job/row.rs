@@ -49,18 +49,19 @@ impl Row {
         }
         let mut cells = Cells::of(record);
         let text = |column| record.get(column).unwrap_or_default().to_owned();
+        let keyword = |column| text(column).to_ascii_uppercase();
         let children = record.get("child_jobid").or_else(|| record.get("child_job_id")).unwrap_or_default();
-        let children = children.split(',').map(str::trim).filter(|id| !id.is_empty());
+        let children = children.split(',').map(str::trim).map(plain_id).filter(|id| !id.is_empty());
         let row = Row {
-            id: cells.required("id"),
-            group: cells.required("job_group"),
+            id: plain_id(&cells.required("id")).to_owned(),
+            group: plain_id(&cells.required("job_group")).to_owned(),
             title: record.get("job_desc").or_else(|| record.get("name")).unwrap_or_default().to_owned(),
             author: text("author"),
             mail: text("alarm_email"),
             when: when(&mut cells),
-            misfire: text("misfire_strategy"),
-            route: text("executor_route_strategy"),
-            block: text("executor_block_strategy"),
+            misfire: keyword("misfire_strategy"),
+            route: keyword("executor_route_strategy"),
+            block: keyword("executor_block_strategy"),
             handler: text("executor_handler"),
             param: text("executor_param"),
             timeout_s: cells.number("executor_timeout").unwrap_or(0),
@@ -71,7 +72,7 @@ impl Row {
                 .max(0)
                 .try_into()
                 .unwrap_or(u32::MAX),
-            glue_type: cells.required("glue_type"),
+            glue_type: cells.required("glue_type").to_ascii_uppercase(),
             source: text("glue_source"),
             children: children.map(str::to_owned).collect(),
             is_started: cells.flag("trigger_status"),
@@ -104,13 +105,18 @@ impl Row {
     }
 }
 
+/// An id without the `.0` that pandas and spreadsheets add.
+pub(super) fn plain_id(id: &str) -> &str {
+    id.strip_suffix(".0").unwrap_or(id)
+}
+
 /// Before version 2.3 every job has a cron expression.
 fn when(cells: &mut Cells<'_>) -> When {
     if let Some(expression) = cells.record.get("job_cron") {
         return When::Cron(expression.to_owned());
     }
     let written = cells.record.get("schedule_conf").unwrap_or_default().to_owned();
-    match cells.record.get("schedule_type") {
+    match cells.record.get("schedule_type").map(str::to_ascii_uppercase).as_deref() {
         Some("CRON") => When::Cron(written),
         Some("FIX_RATE") => {
             let seconds = cells.number("schedule_conf").filter(|seconds| *seconds > 0);

@@ -10,8 +10,9 @@ use super::super::Global;
 use super::super::connect::jobs;
 use super::super::failure::{Failure, Outcome};
 use super::super::output::say;
+use super::deleted::was_deleted;
 use super::report::{Done, Report};
-use crate::client::{ClientError, JobClient};
+use crate::client::{ClientError, JobClient, JobRef};
 use crate::domain::{Clock, SystemClock, Timestamp};
 use crate::import::{Carried, Note, Reason};
 use crate::wire::{self, pb};
@@ -20,15 +21,25 @@ use crate::wire::{self, pb};
 const IN_FLIGHT_MAX: usize = 64;
 /// 9999-01-01: when the stand-in of a suspended job is due.
 const END_OF_TIME_MS: u64 = 253_370_764_800_000;
+/// How often one job can be deleted and imported again within the 24 hours for which the cluster remembers a request.
+const REIMPORTS_MAX: u32 = 100;
 
-/// Submits what is carried, unless it is a rehearsal, and tells all of it. Fails if rows were left.
+/// Submits what is carried, unless it is a rehearsal, and tells all of it. Fails if rows were left or none was found.
 pub(super) async fn carry_out(global: &Global, mut report: Report, path: Option<&Path>) -> Outcome {
-    let outcome = if report.is_dry_run() { Ok(()) } else { submit(global, &mut report).await };
+    let outcome =
+        if report.is_dry_run() || report.is_empty() { Ok(()) } else { submit(global, &mut report).await };
     if let Some(path) = path {
         write(path, &report)?;
     }
     report.print(global)?;
     outcome?;
+    if report.is_empty() {
+        let origin = report.origin().name;
+        return Err(anyhow::anyhow!(
+            "no job of {origin} was found in the files; export the rows of its job tables"
+        )
+        .into());
+    }
     match report.left() {
         0 => Ok(()),
         left => Err(anyhow::anyhow!("{left} rows were left: the report says why").into()),
@@ -91,27 +102,38 @@ enum Submitted {
     },
     /// The request is remembered with another content.
     Otherwise,
+    /// The request is remembered, but its job was deleted since.
+    Deleted,
     Refused(Note),
 }
 
 /// What became of one job; an error means that the cluster could not be asked.
 async fn one(client: &JobClient, carried: &Carried, from: &str) -> Result<Done, ClientError> {
     let job = carried.at(SystemClock.wall());
-    let said = match carried.suspended {
-        true => suspended(client, job, &carried.request_id, from).await?,
-        false => submitted(client, job, carried.request_id.clone()).await?,
-    };
-    Ok(match said {
-        Submitted::Taken { job_id, replayed: false } => Done::Imported { job_id },
-        Submitted::Taken { job_id, replayed: true } | Submitted::Exists { job_id } => {
-            Done::There { job_id, note: None }
-        }
-        Submitted::Otherwise => {
-            let told = "its request is remembered with another content";
-            Done::There { job_id: String::new(), note: Some(Note::new(Reason::ImportedOtherwise, told)) }
-        }
-        Submitted::Refused(note) => Done::Refused(note),
-    })
+    // The cluster replays its first response to a request id, so each import after a deletion needs another id. The ids
+    // form a fixed sequence, which keeps a repeated import idempotent.
+    let later_ids = (1..=REIMPORTS_MAX).map(|number| format!("{}-again{number}", carried.request_id));
+    for request_id in std::iter::once(carried.request_id.clone()).chain(later_ids) {
+        let said = match carried.suspended {
+            true => suspended(client, job.clone(), &request_id, from).await?,
+            false => submitted_unless_deleted(client, job.clone(), request_id, &job).await?,
+        };
+        return Ok(match said {
+            Submitted::Deleted => continue,
+            Submitted::Taken { job_id, replayed: false } => Done::Imported { job_id },
+            Submitted::Taken { job_id, replayed: true } | Submitted::Exists { job_id } => {
+                Done::There { job_id, note: None }
+            }
+            Submitted::Otherwise => {
+                let told = "its request is remembered with another content";
+                Done::There { job_id: String::new(), note: Some(Note::new(Reason::ImportedOtherwise, told)) }
+            }
+            Submitted::Refused(note) => Done::Refused(note),
+        });
+    }
+    let problem =
+        format!("it was imported and deleted {REIMPORTS_MAX} times within 24 hours; import it tomorrow");
+    Ok(Done::Refused(Note::new(Reason::ClusterRefused, problem)))
 }
 
 /// A job that was paused must not run on its way in: a stand-in that is due at the end of time is submitted, suspended, and
@@ -124,7 +146,7 @@ async fn suspended(
 ) -> Result<Submitted, ClientError> {
     let never = pb::job::Schedule::TriggerTime(wire::timestamp(Timestamp::from_millis(END_OF_TIME_MS)));
     let stand_in = pb::Job { schedule: Some(never), ..job.clone() };
-    let job_id = match submitted(client, stand_in, format!("{request_id}-1")).await? {
+    let job_id = match submitted_unless_deleted(client, stand_in, format!("{request_id}-1"), &job).await? {
         Submitted::Taken { job_id, .. } => job_id,
         other => return Ok(other),
     };
@@ -137,6 +159,24 @@ async fn suspended(
     client.call(request, async |via, request| jobs(via).suspend(request).await).await?;
     let job = pb::Job { on_conflict: pb::OnConflict::Replace.into(), ..job };
     submitted(client, job, request_id.to_owned()).await
+}
+
+/// Submits `request`. If the response refers to an earlier import, checks that the `imported` job still exists.
+async fn submitted_unless_deleted(
+    client: &JobClient,
+    request: pb::Job,
+    request_id: String,
+    imported: &pb::Job,
+) -> Result<Submitted, ClientError> {
+    let said = submitted(client, request, request_id).await?;
+    let earlier = match &said {
+        Submitted::Taken { job_id, replayed: true } | Submitted::Exists { job_id } => {
+            JobRef::Id(job_id.clone())
+        }
+        Submitted::Otherwise => JobRef::task(&imported.node_group, imported.task_id.clone()),
+        Submitted::Taken { .. } | Submitted::Deleted | Submitted::Refused(_) => return Ok(said),
+    };
+    Ok(if was_deleted(client, earlier, imported).await? { Submitted::Deleted } else { said })
 }
 
 async fn submitted(client: &JobClient, job: pb::Job, request_id: String) -> Result<Submitted, ClientError> {

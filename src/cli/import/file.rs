@@ -1,5 +1,6 @@
 //! The files of an import: which table each one holds, its rows, and how it was read.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,6 +18,10 @@ pub(super) struct Files<T> {
     pub(super) tables: Vec<(Arc<str>, T, Vec<Record>)>,
     /// For the report: a line for each table.
     pub(super) read_as: Vec<Value>,
+    /// For the report: the lists of which pages are missing.
+    pub(super) warnings: Vec<String>,
+    /// The length that paged responses state for each table.
+    listed_totals: BTreeMap<String, usize>,
 }
 
 /// Reads all files, `[TABLE=]FILE` each.
@@ -24,12 +29,19 @@ pub(super) struct Files<T> {
 /// # Errors
 /// What is wrong with each of them.
 pub(super) fn read_files<T: Tables>(arguments: &[String], how: How) -> Result<Files<T>, Failure> {
-    let (mut files, mut wrong) = (Files { tables: Vec::new(), read_as: Vec::new() }, Vec::new());
+    let mut files = Files {
+        tables: Vec::new(),
+        read_as: Vec::new(),
+        warnings: Vec::new(),
+        listed_totals: BTreeMap::new(),
+    };
+    let mut wrong = Vec::new();
     for argument in arguments {
         if let Err(problem) = files.add(argument, how) {
             wrong.push(FieldError::new("FILE", problem));
         }
     }
+    files.warnings = files.incomplete_lists();
     if wrong.is_empty() { Ok(files) } else { Err(Failure::Usage(wrong)) }
 }
 
@@ -63,6 +75,10 @@ impl<T: Tables> Files<T> {
 
     fn take(&mut self, name: &Arc<str>, table: T, mut part: Part) -> Result<(), FileError> {
         part.check_columns(&table)?;
+        if let Some(total) = part.listed_total() {
+            let known = self.listed_totals.entry(table.to_string()).or_default();
+            *known = total.max(*known);
+        }
         if part.rows.is_empty() {
             part.assumed.push("without rows".into());
         }
@@ -74,6 +90,21 @@ impl<T: Tables> Files<T> {
         }));
         self.tables.push((Arc::clone(name), table, part.rows));
         Ok(())
+    }
+
+    /// The pages of one list may be in several files, so this is decided after all are read.
+    fn incomplete_lists(&self) -> Vec<String> {
+        let warning = |(name, total): (&String, &usize)| {
+            let of_table = self.tables.iter().filter(|(_, table, _)| table.to_string() == *name);
+            let rows: usize = of_table.map(|(_, _, rows)| rows.len()).sum();
+            (rows < *total).then(|| {
+                format!(
+                    "the list is incomplete: the files have {rows} of {total} rows of {name}; give the other pages too, \
+                     or request one page of {total} rows"
+                )
+            })
+        };
+        self.listed_totals.iter().filter_map(warning).collect()
     }
 
     fn skip(&mut self, name: &Arc<str>) {

@@ -62,7 +62,8 @@ pub(super) struct Import {
     /// LTS's jobtracker.job.retry.interval.millis
     #[arg(long, value_name = "SPAN", default_value = "30s")]
     retry_delay: Millis,
-    /// The CSV has backslashes before quotes, as SELECT ... INTO OUTFILE writes it
+    /// Backslashes in the files are escapes, as MySQL and its SELECT ... INTO OUTFILE write them; needed only if a file does
+    /// not show that
     #[arg(long)]
     backslash_escapes: bool,
     /// The character set of the files, if it is guessed wrong: utf-8, gbk, big5, windows-1252 ...
@@ -85,7 +86,7 @@ impl Import {
                            (-Duser.timezone, else their host's), such as Asia/Shanghai";
             return Err(Failure::usage("--time-zone", problem));
         }
-        let report = Report::new(LTS, plan, files.read_as, self.dry_run);
+        let report = Report::new(LTS, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
         carry_out(global, report, self.report.as_deref()).await
     }
 

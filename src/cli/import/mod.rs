@@ -1,6 +1,7 @@
 //! `raftsman import`: jobs of other schedulers.
 
 mod carry_out;
+mod deleted;
 mod dkron;
 mod file;
 mod lts;

@@ -6,7 +6,7 @@ use std::io;
 use serde_json::{Value, json};
 
 use super::super::Global;
-use super::super::output::{Column, Format, Row, Shape, column, say, wide};
+use super::super::output::{Column, Format, Row, Shape, column, say, warn, wide};
 use crate::import::{Carried, Entry, Fate, Note, Plan, Reason};
 
 /// What the cluster said to a job.
@@ -38,6 +38,8 @@ pub(super) struct Report {
     plan: Plan,
     /// The files, and how they were read.
     files: Vec<Value>,
+    /// Problems of the import as a whole.
+    warnings: Vec<String>,
     dry_run: bool,
     done: BTreeMap<usize, Done>,
 }
@@ -73,7 +75,15 @@ const COLUMNS: [Column; 8] = [
 
 impl Report {
     pub(super) fn new(origin: Origin, plan: Plan, files: Vec<Value>, dry_run: bool) -> Report {
-        Report { origin, plan, files, dry_run, done: BTreeMap::new() }
+        Report { origin, plan, files, warnings: Vec::new(), dry_run, done: BTreeMap::new() }
+    }
+
+    pub(super) fn with_warnings(self, warnings: Vec<String>) -> Report {
+        Report { warnings, ..self }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.plan.entries.is_empty()
     }
 
     pub(super) fn origin(&self) -> Origin {
@@ -142,6 +152,7 @@ impl Report {
         let rows = self.each(|entry, told| row_json(entry, told, self.origin.id_key));
         json!({
             "dry_run": self.dry_run, "files": self.files, "rows_total": rows.len(), "totals": self.totals(), "rows": rows,
+            "warnings": self.warnings,
         })
     }
 
@@ -159,6 +170,7 @@ impl Report {
         let totals: Vec<String> =
             self.totals().into_iter().map(|(outcome, count)| format!("{count} {}", word(outcome))).collect();
         say(format!("{} rows: {}", self.plan.entries.len(), totals.join(", ")));
+        self.warnings.iter().for_each(warn);
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use super::file::{Files, read_files};
 use super::report::{Origin, Report};
 use crate::calendar::typed_zone;
 use crate::domain::{Clock, Millis, SystemClock};
-use crate::import::{Encoding, How, Zone};
+use crate::import::{Dialect, Encoding, How, Zone};
 use crate::xxl_job::{Options, Table, plan};
 
 const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
@@ -56,6 +56,9 @@ pub(super) struct Import {
     /// How long a retry waits; XXL-JOB looked every 10s
     #[arg(long, value_name = "SPAN", default_value = "10s")]
     retry_delay: Millis,
+    /// Backslashes in the files are escapes, as MySQL writes them; needed only if a file does not show that
+    #[arg(long)]
+    backslash_escapes: bool,
     /// The character set of the files, if it is guessed wrong: utf-8, gbk, big5, windows-1252 ...
     #[arg(long, value_name = "NAME")]
     encoding: Option<Encoding>,
@@ -67,7 +70,8 @@ pub(super) struct Import {
 impl Import {
     pub(super) async fn run(self, global: &Global) -> Outcome {
         let options = self.options()?;
-        let how = How { encoding: self.encoding, ..How::default() };
+        let dialect = if self.backslash_escapes { Dialect::Backslash } else { Dialect::Doubled };
+        let how = How { dialect, encoding: self.encoding };
         let files: Files<Table> = read_files(&self.files, how)?;
         let names_executors = files.tables.iter().any(|(_, table, _)| *table == Table::Group);
         if !names_executors && options.node_group.is_none() && options.node_groups.is_empty() {
@@ -81,7 +85,7 @@ impl Import {
                            (-Duser.timezone, else its host's), such as Asia/Shanghai";
             return Err(Failure::usage("--time-zone", problem));
         }
-        let report = Report::new(XXL_JOB, plan, files.read_as, self.dry_run);
+        let report = Report::new(XXL_JOB, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
         carry_out(global, report, self.report.as_deref()).await
     }
 

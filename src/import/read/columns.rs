@@ -40,16 +40,20 @@ pub(super) fn names_columns(names: &[String], shape: &Shape) -> bool {
     shape.naming.iter().any(has_all)
 }
 
-/// The rows of a table whose columns are known.
+/// The rows of a table whose columns are known, each with the damage that its reader found.
 pub(super) fn part_of(
-    name: Option<String>,
+    name: String,
     names: Vec<String>,
-    rows: Vec<Vec<String>>,
+    rows: Vec<(Vec<String>, Option<String>)>,
     shape: &'static Shape,
 ) -> Part {
     let columns = Columns { names, shape };
-    let above_them = std::iter::once(Vec::new());
-    Found { above: 0, columns }.part(name, above_them.chain(rows))
+    let record = |((cells, damage), row): ((Vec<String>, Option<String>), usize)| {
+        let record = columns.record(row, &cells)?;
+        Some(Record { damage: damage.or(record.damage), ..record })
+    };
+    let rows = rows.into_iter().zip(1..).filter_map(record).collect();
+    Part { name: Some(name), rows, columns: columns.names.into_iter().collect(), ..Part::default() }
 }
 
 /// Looks for the line of names in the first rows.
@@ -145,6 +149,17 @@ impl Shape {
             )
         })
     }
+}
+
+/// The damage of a row whose due time was converted to seconds. Read as milliseconds it is in 1970, and the job would run at once.
+pub(super) fn time_in_seconds(record: &Record) -> Option<String> {
+    ["trigger_time", "trigger_next_time"].into_iter().find_map(|column| {
+        let text = record.get(column)?;
+        let is_seconds = text.parse().is_ok_and(|number: f64| (1e9..1e10).contains(&number));
+        is_seconds.then(|| {
+            format!("{column} is {text}, which looks like seconds; export it in milliseconds since 1970")
+        })
+    })
 }
 
 /// Whether a number such as `2.02011E+16`, also with a comma, lost digits; nothing if the text is no such number.

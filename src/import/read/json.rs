@@ -7,12 +7,40 @@ use serde_json::{Map, Value};
 use super::columns::snake;
 use super::{FileError, Part, Record, Shape};
 
+/// The keys under which paged responses state the length of the whole list: XXL-JOB before and since 3.3, and LTS-Admin.
+const TOTAL_KEYS: [&str; 5] = ["records_total", "records_filtered", "total", "total_count", "results"];
+
 pub(super) fn read(text: &str, shape: &'static Shape) -> Result<Vec<Part>, FileError> {
     match serde_json::from_str(text) {
         Ok(value) => wrapped(value, shape),
         Err(error) if !text.trim_start().starts_with('{') => Err(error.into()),
-        Err(error) => lines(text, error, shape).map(|part| vec![part]),
+        Err(error) => match pages(text, shape) {
+            Some(pages) => wrapped(Value::Array(pages), shape),
+            None => lines(text, error, shape).map(|part| vec![part]),
+        },
     }
+}
+
+/// The objects of a file to which several responses were appended.
+fn pages(text: &str, shape: &Shape) -> Option<Vec<Value>> {
+    let is_page =
+        |value: &Value| value.as_object().is_some_and(|object| !is_row(object, shape) && has_parts(object));
+    serde_json::Deserializer::from_str(text).into_iter().map(|value| value.ok().filter(is_page)).collect()
+}
+
+fn is_row(object: &Map<String, Value>, shape: &Shape) -> bool {
+    object.keys().any(|key| shape.of_a_row.contains(&snake(key).as_str()))
+}
+
+fn has_parts(object: &Map<String, Value>) -> bool {
+    object.values().any(|value| value.is_array() || value.is_object())
+}
+
+fn listed_total(wrapper: &Map<String, Value>) -> Option<usize> {
+    let totals = wrapper.iter().filter(|(key, _)| TOTAL_KEYS.contains(&snake(key).as_str()));
+    totals
+        .filter_map(|(_, total)| text(Some(total).filter(|total| !total.is_array())?.clone())?.parse().ok())
+        .max()
 }
 
 /// One object a line. If not even the first line is one, `whole` says what is wrong with the file.
@@ -39,11 +67,12 @@ fn part(name: Option<String>, rows: Vec<Record>) -> Part {
 struct Tables {
     shape: &'static Shape,
     found: Vec<(Option<String>, Vec<Record>)>,
+    listed_total: Option<usize>,
 }
 
 /// DBeaver and Navicat have an object around the rows, phpMyAdmin an array of objects that say what they are.
 fn wrapped(value: Value, shape: &'static Shape) -> Result<Vec<Part>, FileError> {
-    let mut tables = Tables { shape, found: Vec::new() };
+    let mut tables = Tables { shape, found: Vec::new(), listed_total: None };
     tables.gather(value, None)?;
     if tables.found.is_empty() {
         return Err(FileError::JsonShape);
@@ -52,7 +81,8 @@ fn wrapped(value: Value, shape: &'static Shape) -> Result<Vec<Part>, FileError> 
     if tables.found.iter().any(|(_, rows)| !rows.is_empty()) {
         tables.found.retain(|(_, rows)| !rows.is_empty());
     }
-    Ok(tables.found.into_iter().map(|(name, rows)| part(name, rows)).collect())
+    let listed_total = tables.listed_total.filter(|_| tables.found.len() == 1);
+    Ok(tables.found.into_iter().map(|(name, rows)| Part { listed_total, ..part(name, rows) }).collect())
 }
 
 impl Tables {
@@ -60,20 +90,26 @@ impl Tables {
         match value {
             Value::Array(values) => {
                 self.rows_of(name);
+                let has_rows =
+                    values.iter().filter_map(Value::as_object).any(|object| is_row(object, self.shape));
                 values.into_iter().try_for_each(|value| match value {
+                    // A row that lacks its key column must be reported, not taken for a wrapper.
+                    Value::Object(object) if has_rows && !object.is_empty() && !has_parts(&object) => {
+                        self.add_row(object, name);
+                        Ok(())
+                    }
                     Value::Array(_) | Value::Object(_) => self.gather(value, name),
                     Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
                         Err(FileError::JsonShape)
                     }
                 })
             }
-            Value::Object(object) if self.is_row(&object) => {
-                let shape = self.shape;
-                let rows = self.rows_of(name);
-                rows.push(record(rows.len() + 1, object, shape));
+            Value::Object(object) if is_row(&object, self.shape) => {
+                self.add_row(object, name);
                 Ok(())
             }
             Value::Object(object) => {
+                self.listed_total = self.listed_total.max(listed_total(&object));
                 let called = object.get("name").and_then(Value::as_str).map(str::to_owned);
                 let inner = object.into_iter().filter(|(_, value)| value.is_array() || value.is_object());
                 inner
@@ -93,8 +129,10 @@ impl Tables {
         &mut self.found[at].1
     }
 
-    fn is_row(&self, object: &Map<String, Value>) -> bool {
-        object.keys().any(|key| self.shape.of_a_row.contains(&snake(key).as_str()))
+    fn add_row(&mut self, object: Map<String, Value>, name: Option<&str>) {
+        let shape = self.shape;
+        let rows = self.rows_of(name);
+        rows.push(record(rows.len() + 1, object, shape));
     }
 }
 

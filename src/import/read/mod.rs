@@ -78,6 +78,8 @@ pub struct Part {
     columns: BTreeSet<String>,
     /// JSON leaves out what a row has not.
     leaves_out: bool,
+    /// The length of the whole list, if the file is one page of an API response.
+    listed_total: Option<usize>,
 }
 
 /// How a text file escapes what its separators would tear.
@@ -179,6 +181,11 @@ impl Record {
 }
 
 impl Part {
+    /// How many rows the source has in all, if the file states that.
+    pub fn listed_total(&self) -> Option<usize> {
+        self.listed_total
+    }
+
     /// The table by its columns.
     pub fn table<T: Tables>(&self) -> Option<T> {
         T::of_columns(|name| self.columns.contains(name))
@@ -194,7 +201,9 @@ impl Part {
         let strangers: Vec<&str> = self.columns.iter().map(String::as_str).filter(is_strange).collect();
         // What no row of a JSON file has may be NULL everywhere.
         let is_export = self.columns.len() >= COLUMNS_OF_AN_EXPORT && !self.leaves_out;
-        let missing = table.needs().iter().copied().filter(|needed| !self.columns.contains(*needed));
+        let has = |column: &str| self.columns.contains(column);
+        let missing =
+            table.needs().iter().copied().filter(|needed| !has(needed) && !table.predates(needed, has));
         let missing: Vec<&'static str> = missing.collect();
         match (missing.first(), &strangers[..]) {
             (None, _) => {}
@@ -221,11 +230,14 @@ pub fn read<T: Tables>(bytes: &[u8], how: How) -> Result<Vec<Part>, FileError> {
     if is_packed(bytes) {
         return read::<T>(&unpacked(bytes)?, how);
     }
-    let parts = match other_form(bytes) {
+    let mut parts = match other_form(bytes) {
         Some(form) => return Err(FileError::OtherForm(form)),
         None if sheet::is_workbook(bytes) => sheet::read(bytes, T::SHAPE)?,
-        None => read_text(&characters(bytes, how), how.dialect, T::SHAPE)?,
+        None => read_text::<T>(&characters(bytes, how), how.dialect)?,
     };
+    for row in parts.iter_mut().flat_map(|part| &mut part.rows) {
+        row.damage = row.damage.take().or_else(|| columns::time_in_seconds(row));
+    }
     let rows: usize = parts.iter().map(|part| part.rows.len()).sum();
     if rows > ROWS_MAX { Err(FileError::TooManyRows) } else { Ok(parts) }
 }
@@ -252,12 +264,14 @@ fn is_packed(bytes: &[u8]) -> bool {
     bytes.starts_with(&[0x1f, 0x8b])
 }
 
-fn read_text(text: &text::Text<'_>, dialect: Dialect, shape: &'static Shape) -> Result<Vec<Part>, FileError> {
-    let mut parts = match text.text.trim_start().chars().next() {
+fn read_text<T: Tables>(text: &text::Text<'_>, dialect: Dialect) -> Result<Vec<Part>, FileError> {
+    let content = text::with_line_feeds(&text.text);
+    let data = text::without_tool_warnings(&content);
+    let mut parts = match data.trim_start().chars().next() {
         None => vec![Part::default()],
-        Some(_) if sql::is_dump(&text.text) => sql::read(&text.text, shape)?,
-        Some('[' | '{') => json::read(&text.text, shape)?,
-        Some(_) => vec![separated::read(&text.text, dialect, shape)?],
+        Some(_) if sql::is_dump(data, T::SHAPE) => sql::read::<T>(&content, dialect)?,
+        Some('[' | '{') => json::read(data, T::SHAPE)?,
+        Some(_) => vec![separated::read(data, dialect, T::SHAPE)?],
     };
     for part in &mut parts {
         part.assumed.extend(text.assumed.iter().cloned());
@@ -274,7 +288,9 @@ fn unpacked(bytes: &[u8]) -> Result<Vec<u8>, FileError> {
 
 /// What people have at hand and what holds no rows that could be read here.
 fn other_form(bytes: &[u8]) -> Option<&'static str> {
-    let packed: [(&[u8], &str); 4] = [
+    let packed: [(&[u8], &str); 6] = [
+        (b"PGDMP", "in pg_dump's custom format, which `pg_restore -f dump.sql` turns into SQL"),
+        (b"SQLite format 3", "an SQLite database"),
         (b"BZh", "packed by bzip2"),
         (b"\xfd7zXZ", "packed by xz"),
         (b"\x28\xb5\x2f\xfd", "packed by zstd"),

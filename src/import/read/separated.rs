@@ -1,10 +1,15 @@
 //! Tables as text: CSV by commas, semicolons or bars, and tab-separated text, of `mysql --batch` or of a spreadsheet.
 
+use std::io::Read as _;
+
 use super::columns::{Found, find};
 use super::{Dialect, FileError, Part, Shape};
 
 /// What may part two cells, and its name; the commonest first.
 const SEPARATORS: [(u8, &str); 4] = [(b',', "commas"), (b'\t', "tabs"), (b';', "semicolons"), (b'|', "bars")];
+
+/// A row that is added behind the text. It ends up inside a cell if a quote is never closed.
+const END_MARK: &str = "\n\u{4}";
 
 /// How the cells of a text are told apart.
 #[derive(Clone, Copy)]
@@ -26,20 +31,31 @@ impl Form {
         Form { separator, is_batch: separator == b'\t' && !quoted, dialect }
     }
 
-    fn reader<'a>(&self, text: &'a str) -> csv::Reader<&'a [u8]> {
+    fn records(self, text: &str) -> impl Iterator<Item = csv::Result<csv::StringRecord>> {
         let mut builder = csv::ReaderBuilder::new();
         // A row that is short or long is told as one, with its place, instead of ending the import.
         builder.has_headers(false).flexible(true).delimiter(self.separator);
+        // `mysql --batch` leaves a CR inside a cell as it is. The CR of a CRLF is trimmed with the last cell.
+        builder.terminator(csv::Terminator::Any(b'\n'));
         if self.is_batch {
             builder.quoting(false);
         } else if self.dialect == Dialect::Backslash {
             builder.escape(Some(b'\\')).double_quote(false);
         }
-        builder.from_reader(text.as_bytes())
+        let records = builder.from_reader(text.as_bytes().chain(END_MARK.as_bytes())).into_records();
+        records.filter(|record| !record.as_ref().is_ok_and(|record| record.len() == 1 && &record[0] == "\r"))
     }
 
-    fn cell(&self, cell: &str) -> String {
-        if self.is_batch { unescaped(cell) } else { cell.to_owned() }
+    fn rows(self, text: &str) -> Result<Vec<csv::StringRecord>, FileError> {
+        let mut rows = self.records(text).collect::<Result<Vec<_>, _>>()?;
+        match rows.pop().filter(|last| last.as_slice() != END_MARK.trim_start()) {
+            None => Ok(rows),
+            Some(last) => {
+                let line = last.position().map_or(0, csv::Position::line);
+                let problem = format!("the row in line {line} has a quote that is never closed");
+                Err(csv::Error::from(std::io::Error::other(problem)).into())
+            }
+        }
     }
 }
 
@@ -62,16 +78,25 @@ pub(super) fn read(text: &str, dialect: Dialect, shape: &'static Shape) -> Resul
 }
 
 fn find_names(form: Form, text: &str, shape: &'static Shape) -> Result<Found, FileError> {
-    let mut reader = form.reader(text);
-    let rows: Vec<csv::StringRecord> = reader.records().map_while(Result::ok).take(32).collect();
+    let rows: Vec<csv::StringRecord> = form.records(text).map_while(Result::ok).take(32).collect();
     find(rows.iter().map(csv::StringRecord::iter), shape)
 }
 
-fn table(form: Form, name: &str, found: Found, text: &str, told: Dialect) -> Result<Part, FileError> {
-    let mut reader = form.reader(text);
-    let rows = reader.records().collect::<Result<Vec<_>, _>>()?;
-    let cells = |row: csv::StringRecord| row.iter().map(|cell| form.cell(cell)).collect::<Vec<_>>();
+fn table(mut form: Form, name: &str, found: Found, text: &str, told: Dialect) -> Result<Part, FileError> {
+    let mut rows = form.rows(text)?;
+    if form.is_batch
+        && let Ok(quoted) = (Form { is_batch: false, ..form }).rows(text)
+        && is_quoted(&rows, &quoted)
+    {
+        (form.is_batch, rows) = (false, quoted);
+    }
+    let has_escapes = form.is_batch && (told == Dialect::Backslash || has_only_escapes(text));
+    let cell = |cell: &str| if has_escapes { unescaped(cell) } else { cell.to_owned() };
+    let cells = |row: csv::StringRecord| row.iter().map(cell).collect::<Vec<_>>();
     let mut part = found.part(None, rows.into_iter().map(cells));
+    if form.is_batch && !has_escapes {
+        part.assumed.push("with backslashes as ordinary characters".into());
+    }
     if ![b',', b'\t'].contains(&form.separator) {
         part.assumed.push(format!("separated by {name}"));
     }
@@ -79,6 +104,33 @@ fn table(form: Form, name: &str, found: Found, text: &str, told: Dialect) -> Res
         part.assumed.push("with backslashes before quotes".into());
     }
     Ok(part)
+}
+
+/// Whether tab-separated text has a spreadsheet's quotes, given its rows as read without and with quoting.
+fn is_quoted(plain: &[csv::StringRecord], quoted: &[csv::StringRecord]) -> bool {
+    let uneven =
+        |rows: &[csv::StringRecord]| rows.windows(2).filter(|two| two[0].len() != two[1].len()).count();
+    let needs_quotes = |cell: &str| {
+        let inner = cell.trim_end_matches('\r').strip_prefix('"').and_then(|cell| cell.strip_suffix('"'));
+        inner.is_some_and(|inner| inner.contains(['"', ',']) && !inner.replace("\"\"", "").contains('"'))
+    };
+    let cells = || plain.iter().flatten();
+    let mut with_quotes = cells().filter(|cell| cell.contains('"')).peekable();
+    // Spreadsheets leave a missing value empty, while `mysql --batch` writes NULL.
+    let all_needed = with_quotes.peek().is_some() && with_quotes.all(needs_quotes);
+    uneven(quoted) < uneven(plain)
+        || all_needed && (cells().all(|cell| cell != "NULL") || cells().any(|cell| cell.contains("\"\"")))
+}
+
+/// Whether every backslash begins an escape that databases write. One such as in `C:\data` shows that none does.
+fn has_only_escapes(text: &str) -> bool {
+    let mut chars = text.chars();
+    while chars.any(|c| c == '\\') {
+        if !chars.next().is_some_and(|escaped| "tnr0N\\\t\n".contains(escaped)) {
+            return false;
+        }
+    }
+    true
 }
 
 /// The first line `sep=;` is for spreadsheets.
@@ -103,6 +155,7 @@ fn unescaped(cell: &str) -> String {
             (_, true) => match chars.next() {
                 Some('t') => text.push('\t'),
                 Some('n') => text.push('\n'),
+                Some('r') => text.push('\r'),
                 Some('0') => text.push('\0'),
                 Some(other) => text.push(other),
                 None => text.push('\\'),

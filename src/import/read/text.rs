@@ -36,6 +36,22 @@ pub(super) fn read<'a>(bytes: &'a [u8], told: Option<&'static Encoding>) -> Text
     Text { text, assumed }
 }
 
+/// The text with LF at its line ends, if its first line ends with a lone CR, as old Mac programs write it.
+pub(super) fn with_line_feeds(text: &str) -> Cow<'_, str> {
+    let first_end = text.trim_start_matches(|c| c != '\r' && c != '\n');
+    let is_cr = first_end.starts_with('\r') && !first_end.trim_start_matches('\r').starts_with('\n');
+    if is_cr { text.replace("\r\n", "\n").replace('\r', "\n").into() } else { text.into() }
+}
+
+/// The text without the warnings that a database client printed above it, where stderr went into the same file.
+pub(super) fn without_tool_warnings(mut text: &str) -> &str {
+    let starts = ["mysql: [Warning]", "mysql: Deprecated", "Warning: Using a password", "WARNING: "];
+    while starts.iter().any(|start| text.starts_with(start)) {
+        text = text.split_once('\n').map_or("", |(_, rest)| rest);
+    }
+    text
+}
+
 fn look(bytes: &[u8]) -> &'static Encoding {
     let head = &bytes[..bytes.len().min(LOOKED_AT)];
     let zeros = |from: usize| head.iter().skip(from).step_by(2).filter(|byte| **byte == 0).count();
