@@ -1,7 +1,10 @@
 //! The binary as a shell sees it: what stdout has, what stderr has, and how it exits. Each test has a `raftsman dev` of its
 //! own, on ports that the system chose.
 
+mod arguments;
 mod backups;
+mod imports;
+mod secrets;
 mod shown;
 
 use std::io::{BufRead, BufReader, Read};
