@@ -8,7 +8,7 @@ export default {
   'alarm.no_tasktracker': '{value} 个运行待执行，但没有在线的 TaskTracker', 'alarm.backlog_age': '最久的待执行运行已等待 {value}', 'alarm.backlog_count': '{value} 个运行待执行', 'alarm.failure_ratio': '最近结束的运行中有 {value} 失败',
   'alarm.dead_run': '{value} 个运行已耗尽重试或收回次数', 'alarm.cron_lateness': '有运行到期已 {value}，仍未开始', 'alarm.tasktracker_offline': 'TaskTracker 失去响应已 {value}', 'alarm.jobtracker_down': 'JobTracker 没有响应主节点已 {value}',
   'alarm.clock_skew': '时钟与多数节点相差 {value}', 'alarm.no_leader': '没有已知的主节点已 {value}', 'alarm.disk_low': '磁盘仅剩 {value}，不再接受新任务', 'alarm.open_files': '打开的文件和连接已达上限的 {value}',
-  'alarm.memory': '占用内存 {value}', 'alarm.feedback_backlog': '待发送的反馈已达上限的 {value}', 'alarm.open_ports': '其他机器可以不经验证访问此 JobTracker',
+  'alarm.memory': '占用内存 {value}', 'alarm.feedback_backlog': '待发送的反馈已达上限的 {value}', 'alarm.token_expiry': '令牌即将过期或已过期', 'alarm.open_ports': '其他机器可以不经验证访问此 JobTracker',
 
   'limit.reclaims_max': '运行被收回超过此次数后不再重试', 'limit.request_window': '请求编号的保留时间', 'limit.finished_kept': '已结束运行的保留时间', 'limit.finished_runs_max': '每个节点组保留的已结束运行数',
   'limit.offline_kept': '离线 TaskTracker 的显示时间', 'limit.client_kept': '未使用的客户端会话的保留时间', 'limit.biz_log_bytes_max': '一次执行的业务日志字节数；超出部分只计数，不保存',

@@ -1,6 +1,7 @@
 //! `raftsman doctor`: what is wrong with a cluster, or with the data of a stopped JobTracker, and what to do about it.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -11,13 +12,16 @@ use super::failure::{Failure, Outcome};
 use super::fetch;
 use super::output::{Column, Row, Shape, column};
 use crate::jobtracker::backup::{LookError, Stopped, look_at_stopped};
-use crate::wire::pb;
+use crate::wire::pb::access_service_client::AccessServiceClient;
 use crate::wire::pb::alarm_service_client::AlarmServiceClient;
+use crate::wire::{pb, read_timestamp};
 
 /// A follower that lacks more entries would need long to take over.
 const LAG_MAX: u64 = 10_000;
 /// As the rules for Prometheus have it.
 const CERTIFICATE_DAYS_MIN: f64 = 14.0;
+/// From a day after a token expires to a week before, like the default of the alarm `token_expiry`.
+const TOKEN_SECONDS_LEFT: RangeInclusive<i64> = -86_400..=7 * 86_400;
 const DISK_FREE_MIN: f64 = 0.15;
 const CLOCK_SKEW_MAX: f64 = 1.0;
 /// Broken promises that are listed; where there is one there are often thousands.
@@ -27,7 +31,7 @@ const DAMAGED: &str = "this node must not start on it: replace the node, `raftsm
 /// Check a running cluster, or the data of a stopped JobTracker, and say what to do
 ///
 /// It looks for a leader, silent and late JobTrackers, full disks, wrong clocks, certificates near
-/// their end, mixed releases, node groups without TaskTrackers, and raised alarms. With --data-dir
+/// their end, expiring tokens, mixed releases, node groups without TaskTrackers, and raised alarms. With --data-dir
 /// it reads all of a stopped node's data: its log must have no hole, its tables no contradiction.
 /// Exits 8 if anything is wrong.
 ///
@@ -121,6 +125,12 @@ async fn running(global: &Global) -> Result<Vec<Finding>, Failure> {
     let groups =
         client.read(request, async |via, request| nodes(via).list_node_groups(request).await).await?;
     findings.extend(groups.node_groups.iter().map(of_group));
+    let call = async |via, request| AccessServiceClient::new(via).list_tokens(request).await;
+    // Only admins may list tokens, and the first release has none. Other callers see the alarm.
+    if let Ok(listed) = client.read(pb::ListTokensRequest {}, call).await {
+        let now = status.time.map_or(0, |time| time.seconds);
+        findings.extend(listed.tokens.iter().filter_map(|token| of_token(token, now)));
+    }
     let request = pb::ListAlarmsRequest { raised_only: true, ..Default::default() };
     let call = async |via, request| AlarmServiceClient::new(via).list_alarms(request).await;
     let alarms = client.read(request, call).await?.alarms;
@@ -228,6 +238,16 @@ fn of_group(group: &pb::NodeGroup) -> Finding {
         found,
         "start a TaskTracker: `raftsman tasktracker run --help`",
     )
+}
+
+/// A finding for a token that has been used and is about to expire. `now` is in seconds since 1970.
+fn of_token(token: &pb::Token, now: i64) -> Option<Finding> {
+    let expires = token.expire_time.filter(|_| token.last_use_time.is_some())?;
+    let verb = if expires.seconds > now { "expires" } else { "expired" };
+    let found = format!("token {} {verb} at {}", token.name, read_timestamp(expires).ok()?);
+    let cure = format!("create a new one, hand it out, then run `raftsman auth revoke {}`", token.token_id);
+    let is_near = TOKEN_SECONDS_LEFT.contains(&(expires.seconds - now));
+    is_near.then(|| Finding::wrong("token", &token.token_id, found, cure))
 }
 
 async fn stopped(dir: &Path) -> Result<Vec<Finding>, Failure> {

@@ -74,6 +74,8 @@ rules! {
     FeedbackBacklog 14 "feedback_backlog" "percent";
     /// Whoever reaches a JobTracker from another machine may do anything.
     OpenPorts 15 "open_ports" "ports";
+    /// A token that has been used expires soon, or has just expired.
+    TokenExpiry 16 "token_expiry" "ms";
 }
 
 impl fmt::Display for AlarmRule {

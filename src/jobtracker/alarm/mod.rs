@@ -17,6 +17,7 @@ mod options;
 mod rules;
 #[cfg(feature = "server")]
 mod targets;
+mod tokens;
 mod view;
 #[cfg(feature = "server")]
 mod webhook;

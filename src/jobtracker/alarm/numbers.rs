@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
+use super::tokens::{self, ExpiringToken};
 use crate::domain::{Identity, Millis, NodeGroup, RunId, Timestamp};
 use crate::jobtracker::JobTracker;
 use crate::machine::command::OfflineReason;
@@ -31,6 +32,7 @@ pub(super) struct Numbers {
     pub(super) skews: Vec<(String, i64)>,
     /// How long cluster time stands still until the clocks have reached it.
     pub(super) stands_for: Option<Millis>,
+    pub(super) tokens: Vec<ExpiringToken>,
 }
 
 /// The ready runs of a group.
@@ -67,6 +69,7 @@ impl Numbers {
         let mut numbers = tracker.read_rows(heads, read).await?;
         numbers.now = tracker.now();
         numbers.stands_for = tracker.time_stands_for();
+        numbers.tokens = tracker.look(tokens::expiring);
         numbers.add_jobtrackers(tracker);
         Ok(numbers)
     }

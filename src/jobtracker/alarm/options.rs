@@ -49,6 +49,7 @@ pub struct Thresholds {
     pub clock_skew_max: Millis,
     pub no_leader_after: Millis,
     pub feedback_percent: u64,
+    pub token_expiry_within: Millis,
     pub open_files_percent: u64,
     /// Zero: three quarters of the machine's.
     pub memory_max: u64,
@@ -150,6 +151,7 @@ impl Default for Thresholds {
             clock_skew_max: Millis::new(500),
             no_leader_after: Millis::from_secs(10),
             feedback_percent: 80,
+            token_expiry_within: Millis::from_secs(7 * 24 * 3600),
             open_files_percent: 80,
             memory_max: 0,
         }
@@ -173,7 +175,8 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::ClockSkew
         | AlarmRule::Memory
         | AlarmRule::FeedbackBacklog
-        | AlarmRule::OpenPorts => AlarmSeverity::Warning,
+        | AlarmRule::OpenPorts
+        | AlarmRule::TokenExpiry => AlarmSeverity::Warning,
     }
 }
 
@@ -214,7 +217,8 @@ impl AlarmOptions {
             | AlarmRule::OpenFiles
             | AlarmRule::Memory
             | AlarmRule::FeedbackBacklog
-            | AlarmRule::OpenPorts => Duration::ZERO,
+            | AlarmRule::OpenPorts
+            | AlarmRule::TokenExpiry => Duration::ZERO,
         }
     }
 
@@ -235,7 +239,8 @@ impl AlarmOptions {
             | AlarmRule::OpenFiles
             | AlarmRule::Memory
             | AlarmRule::FeedbackBacklog
-            | AlarmRule::OpenPorts => Duration::ZERO,
+            | AlarmRule::OpenPorts
+            | AlarmRule::TokenExpiry => Duration::ZERO,
         }
     }
 }

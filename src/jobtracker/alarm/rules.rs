@@ -16,6 +16,8 @@ use crate::machine::alarm::AlarmReading;
 const CLUSTER_TIME: &str = "cluster time";
 /// An alarm ends below this part of its threshold.
 const NEAR_PERCENT: i64 = 80;
+/// The alarm outlasts the token, since a recovery at the moment of expiry would be misleading.
+const TOKEN_EXPIRED_FOR_MAX: Millis = Millis::from_secs(24 * 3600);
 
 /// What happened within each rule's window.
 #[derive(Debug, Default)]
@@ -79,6 +81,7 @@ pub(super) fn of_the_cluster(numbers: &Numbers, lately: &Lately, options: &Alarm
     tasktrackers(&mut findings, numbers);
     jobtrackers(&mut findings, numbers);
     feedback(&mut findings, numbers);
+    tokens(&mut findings, numbers);
     findings.found
 }
 
@@ -180,6 +183,22 @@ fn feedback(findings: &mut Findings<'_>, numbers: &Numbers) {
         let percent = i64::try_from(percent).unwrap_or(i64::MAX);
         let text = format!("{kept} of at most {most} feedback are kept for JobClients of group {group}");
         findings.above(AlarmRule::FeedbackBacklog, group.as_str(), (percent, threshold), text);
+    }
+}
+
+fn tokens(findings: &mut Findings<'_>, numbers: &Numbers) {
+    let within = findings.options.thresholds.token_expiry_within;
+    for token in &numbers.tokens {
+        let (left, ago) = (token.expires.since(numbers.now), numbers.now.since(token.expires));
+        if left > within || ago >= TOKEN_EXPIRED_FOR_MAX {
+            continue;
+        }
+        let when = match left.is_zero() {
+            true => format!("expired {} ago", shown(ago)),
+            false => format!("expires in {}", shown(left)),
+        };
+        let text = format!("token {} ({}) {when}; replace it, then revoke it", token.id, token.name);
+        findings.add(AlarmRule::TokenExpiry, token.id.as_str(), Level::Bad, (ms(left), ms(within)), text);
     }
 }
 

@@ -49,6 +49,7 @@ fn thresholds(set: &AlarmSettings) -> Thresholds {
         clock_skew_max: set.clock_skew_max,
         no_leader_after: set.no_leader_after,
         feedback_percent: set.feedback_percent,
+        token_expiry_within: set.token_expiry_within,
         open_files_percent: set.open_files_percent,
         memory_max: set.memory_max.0,
     }

@@ -250,6 +250,8 @@ settings! {
         no_leader_after: Millis = Millis::from_secs(10),
         /// feedback_backlog: how many percent of the feedback that is kept for a group of JobClients may be there.
         feedback_percent: u64 = 80,
+        /// token_expiry: how long before a token expires the alarm is raised, if the token has been used.
+        token_expiry_within: Millis = Millis::from_secs(7 * 24 * 3600),
         /// open_files: how many percent of the files and connections that the process may open may be open.
         open_files_percent: u64 = 80,
         /// memory: how much memory the process may take; 0B is three quarters of the machine's.

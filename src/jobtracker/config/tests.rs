@@ -109,7 +109,7 @@ fn alarms_that_could_never_be_told_are_refused() {
                 failure_percent = 101\ndead_run_window = \"0ms\"\ntasktracker_missed_for = \"1s\"\n\
                 [smtp]\nto = [\"ops\"]\nport = 0\nuser = \"u\"\n";
     expect_test::expect![[r#"
-        alarms.off: "backlog" is no rule; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports (raftsman.toml:2)
+        alarms.off: "backlog" is no rule; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry (raftsman.toml:2)
         alarms.severities: "bad" is neither "warning" nor "critical" (raftsman.toml:3)
         alarms.webhooks: has ops, which is no URL such as https://ops.example/hook (raftsman.toml:4)
         alarms.webhooks: has mail; give it a name without `+` that is not `mail` (raftsman.toml:4)
@@ -117,7 +117,7 @@ fn alarms_that_could_never_be_told_are_refused() {
         alarms.webhooks: has "http://h/"; give NAME=VALUE (raftsman.toml:4)
         alarms.webhook_secrets: names b, which is no target; there are: a (raftsman.toml:5)
         alarms.routes: names mail, which is no target; there are: a (raftsman.toml:6)
-        alarms.routes: "dead" is no rule; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports (raftsman.toml:6)
+        alarms.routes: "dead" is no rule; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry (raftsman.toml:6)
         alarms.dead_run_window: is 0ms; at least 10ms (raftsman.toml:8)
         alarms.failure_percent: is 101; 1 to 100 (raftsman.toml:7)
         alarms.tasktracker_missed_for: is 1s; more than alarms.tasktracker_offline_after, 30s (raftsman.toml:9)

@@ -231,6 +231,25 @@ fn feedback_that_nobody_takes_is_an_alarm_before_it_is_dropped() {
 }
 
 #[test]
+fn a_token_raises_an_alarm_from_a_week_before_it_expires_until_a_day_after() {
+    use crate::domain::TokenId;
+    use crate::jobtracker::alarm::tokens::ExpiringToken;
+
+    let day = |days: u64| Timestamp::from_millis(days * 86_400_000);
+    let text = |today: u64| {
+        let (id, name) = (TokenId::new("abc").unwrap(), Identity::new("w1").unwrap());
+        let tokens = vec![ExpiringToken { id, name, expires: day(10) }];
+        let numbers = Numbers { now: day(today), tokens, ..Numbers::default() };
+        of_the_cluster(&numbers, &Lately::default(), &AlarmOptions::default())
+            .pop()
+            .map(|one| one.reading.text)
+    };
+    assert_eq!((text(2), text(11)), (None, None));
+    assert_eq!(text(3).unwrap(), "token abc (w1) expires in 168 h; replace it, then revoke it");
+    assert!(text(10).unwrap().contains("expired"));
+}
+
+#[test]
 fn a_node_tells_of_itself() {
     let local = Local {
         leaderless: Some(Duration::from_secs(10)),

@@ -1,0 +1,24 @@
+//! Finds the tokens that are about to expire, for the alarm `token_expiry`.
+
+use crate::domain::{Identity, Timestamp, TokenId};
+use crate::machine::{Machine, level};
+
+/// A token that has been used and has an expiry time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ExpiringToken {
+    pub(super) id: TokenId,
+    pub(super) name: Identity,
+    pub(super) expires: Timestamp,
+}
+
+/// Empty until the upgrade is finished: older nodes cannot read this alarm in the log.
+pub(super) fn expiring(machine: &Machine) -> Vec<ExpiringToken> {
+    if machine.feature_level() < level::EXTENSIONS {
+        return Vec::new();
+    }
+    let used = machine.tables().indexes().tokens().filter(|(_, row)| row.used.is_some());
+    used.filter_map(|(id, row)| {
+        Some(ExpiringToken { expires: row.token.expires?, id: id.clone(), name: row.token.name.clone() })
+    })
+    .collect()
+}
