@@ -222,7 +222,7 @@ async fn listen(global: &Global, group: String, count: Option<u64>) -> Outcome {
             () = done.notified() => {}
         }
     };
-    Ok(listen.run_until(until).await?)
+    Ok(listen.stop_when_denied().run_until(until).await?)
 }
 
 async fn interruptible_client(global: &Global) -> Result<JobClient, Failure> {

@@ -22,7 +22,7 @@ use tonic::{Status, Streaming};
 use super::counters::Tally;
 use super::{ClientError, JobClient};
 use crate::domain::FieldError;
-use crate::link::{Backoff, MESSAGE_BYTES_MAX, Target};
+use crate::link::{Backoff, Link, MESSAGE_BYTES_MAX, Target};
 use crate::planted::{self, Bug};
 use crate::wire::{Fault, Reason, is_connection_lost, pb};
 use pb::job_client_service_client::JobClientServiceClient;
@@ -117,6 +117,7 @@ pub struct Listen {
     handler: Handler,
     concurrency: u32,
     drain_timeout: Duration,
+    stops_when_denied: bool,
 }
 
 impl fmt::Debug for Listen {
@@ -156,6 +157,7 @@ impl JobClient {
             handler,
             concurrency: CONCURRENCY_DEFAULT,
             drain_timeout: DRAIN_TIMEOUT_DEFAULT,
+            stops_when_denied: false,
         }
     }
 }
@@ -170,6 +172,13 @@ impl Listen {
     /// How long handlers may run on after the shutdown; what has not ended by then is told to somebody else.
     pub fn drain_timeout(mut self, timeout: Duration) -> Listen {
         self.drain_timeout = timeout;
+        self
+    }
+
+    /// Makes [`Listen::run_until`] return an error when the token is invalid or may not listen for the group. By default the
+    /// listener logs a warning and retries, so that it recovers when its token file is replaced.
+    pub fn stop_when_denied(mut self) -> Listen {
+        self.stops_when_denied = true;
         self
     }
 
@@ -216,6 +225,8 @@ struct Hearing {
     in_hand: BTreeSet<String>,
     handled: Remembered,
     backoff: Backoff,
+    /// Whether a denial has been logged since the last successful connection.
+    denial_logged: bool,
 }
 
 /// The last runs that were handled.
@@ -242,7 +253,7 @@ impl Hearing {
     fn new(listen: Listen) -> Hearing {
         let backoff = Backoff::seeded(fastrand::u64(..));
         let (running, in_hand, handled) = (JoinSet::new(), BTreeSet::new(), Remembered::default());
-        Hearing { listen, stream: None, running, in_hand, handled, backoff }
+        Hearing { listen, stream: None, running, in_hand, handled, backoff, denial_logged: false }
     }
 
     /// Ends only when the cluster refuses it for good. May be dropped at any await.
@@ -256,8 +267,12 @@ impl Hearing {
                         self.listen.client.0.caller.link.broken(&stream.target);
                     }
                     let fault = Fault::from(status);
-                    if matches!(fault.reason, Reason::InvalidArgument | Reason::Unsupported) {
+                    let is_wrong = matches!(fault.reason, Reason::InvalidArgument | Reason::Unsupported);
+                    if is_wrong || is_denial(&fault) && self.listen.stops_when_denied {
                         return Err(ClientError::Refused(fault));
+                    }
+                    if is_denial(&fault) && !std::mem::replace(&mut self.denial_logged, true) {
+                        tracing::warn!(%fault, "listening for feedback was denied; retrying");
                     }
                     tracing::debug!(%fault, "the feedback stream ended");
                     self.pause().await;
@@ -301,6 +316,7 @@ impl Hearing {
         match told.message {
             Some(FromCluster::Welcome(welcome)) => {
                 self.backoff.reset();
+                self.denial_logged = false;
                 tracing::debug!(term = welcome.term, group = self.listen.group, "listening for feedback");
             }
             Some(FromCluster::Feedback(batch)) => batch.feedback.into_iter().for_each(|one| self.take(one)),
@@ -377,9 +393,27 @@ fn answers(ended: Vec<Handled>) -> (Vec<String>, Vec<pb::FeedbackFailure>) {
     (heard, failures)
 }
 
+fn is_denial(fault: &Fault) -> bool {
+    matches!(fault.reason, Reason::Unauthenticated | Reason::PermissionDenied)
+}
+
+/// Waits until a JobTracker rejects the link's token.
+async fn denial(link: &Link) -> Fault {
+    loop {
+        let fault = link.refused().await;
+        if is_denial(&fault) {
+            return fault;
+        }
+    }
+}
+
 async fn open(listen: &Listen) -> Result<Stream, Status> {
     let inner = &listen.client.0;
-    let target = inner.caller.link.target().await;
+    let target = tokio::select! {
+        biased;
+        target = inner.caller.link.target() => target,
+        fault = denial(&inner.caller.link), if listen.stops_when_denied => return Err(fault.into()),
+    };
     let (queue, requests) = mpsc::channel(QUEUE_MAX);
     let hello = pb::ListenHello {
         node_group: listen.group.clone(),

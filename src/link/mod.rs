@@ -380,6 +380,7 @@ impl Shared {
             if let Some(new) = new {
                 state.connections.insert(from.clone(), new);
                 state.roster.up(from);
+                self.refusal.send_replace(None);
             }
             state.roster.heard(from, told);
         });
