@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{FieldError, Kind, NodeGroup};
+use super::{FieldError, JobSpec, Kind, NodeGroup};
 
 /// What a caller needs for a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -97,6 +97,15 @@ impl Scope {
 
     pub fn has_kind(&self, kind: &Kind) -> bool {
         self.kinds.is_empty() || self.kinds.contains(kind)
+    }
+
+    /// Whether jobs of this node group and kind are within the scope.
+    pub fn has(&self, group: &NodeGroup, kind: &Kind) -> bool {
+        self.has_group(group) && self.has_kind(kind)
+    }
+
+    pub fn has_job(&self, job: &JobSpec) -> bool {
+        self.has(&job.node_group, &job.kind)
     }
 }
 

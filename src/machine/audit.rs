@@ -163,7 +163,7 @@ pub(super) struct Before {
 
 impl Before {
     pub(super) fn of(change: &Change<'_>, act: &Command) -> Result<Before, BaseError> {
-        let id = match plain(act) {
+        let id = match act.innermost() {
             Command::Cancel(cancel) => find(change, &cancel.job)?,
             Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
                 find(change, &on.job)?
@@ -187,7 +187,7 @@ impl Before {
 
     /// Writes down what came of the act, if it changed anything.
     pub(super) fn write(self, change: &mut Change<'_>, actor: &Actor, act: &Command, reply: &Reply) {
-        let act = plain(act);
+        let act = act.innermost();
         let Some(deed) = self.deed(change, act, reply) else { return };
         let (signed, reason) = said(act);
         let row = AuditRow {
@@ -263,13 +263,6 @@ impl Before {
             (Command::Note(note), Reply::Done) => Some(Deed::Note(note.clone())),
             _ => None,
         }
-    }
-}
-
-fn plain(act: &Command) -> &Command {
-    match act {
-        Command::Once(once) => &once.act,
-        act => act,
     }
 }
 

@@ -11,6 +11,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::alarm::{AlarmNews, AlarmReading};
 use super::audit::Note;
 use super::depth::Depth;
+use super::guard::Guard;
 use super::limits::{FORGET_MAX, Limits};
 use super::stats::{Histogram, JobTrackerStats, TrackerStats};
 use super::token::SetToken;
@@ -68,6 +69,7 @@ pub enum Command {
     Once(Once),
     SetToken(SetToken),
     By(By),
+    Guarded(Guarded),
     Note(Note),
     Forget(Forget),
 }
@@ -461,6 +463,25 @@ pub struct By {
     pub actor: Actor,
     /// One that [`Command::is_auditable`].
     pub act: Box<Command>,
+}
+
+/// A command on jobs with the scope of its caller. [`By`] wraps it, never the other way round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Guarded {
+    pub guard: Guard,
+    pub act: Box<Command>,
+}
+
+impl Command {
+    /// The command inside all wrappers.
+    pub fn innermost(&self) -> &Command {
+        match self {
+            Command::Once(Once { act, .. })
+            | Command::By(By { act, .. })
+            | Command::Guarded(Guarded { act, .. }) => act.innermost(),
+            plain => plain,
+        }
+    }
 }
 
 /// JobClients of a group have handled these: they are told no more.

@@ -1,7 +1,7 @@
 //! The properties of every command, in one table. A command without a line does not compile.
 
 use super::Command;
-use super::command::{RequestKey, Update};
+use super::command::{RequestKey, SetAlarms, Update};
 use super::level::{AUDIT, EXTENSIONS, FIRST, FORGET, ONCE, TOKENS};
 use super::token::SetToken;
 use crate::domain::AlarmRule;
@@ -92,6 +92,8 @@ command_table! {
     By              46   AUDIT   Request  Unneeded       No;
     Note            47   AUDIT   Request  Unneeded       Yes;
     Forget          48   FORGET  Drain    Unneeded       No;
+    // `Guarded` is audited if the command that it wraps is.
+    Guarded         55   EXTENSIONS Request OwnKey       No;
     DispatchOnly    60   EXTENSIONS Drain Unneeded       No;
 }
 
@@ -146,7 +148,14 @@ impl Command {
             Command::SetLimits(set) => {
                 set.limits.level().max(set.instead_of.as_ref().map_or(FIRST, |limits| limits.level()))
             }
-            Command::SilenceAlarm(silence) => audit_if(silence.rule > AlarmRule::FeedbackBacklog),
+            Command::SilenceAlarm(silence) => level_of_rule(silence.rule),
+            Command::SetAlarms(SetAlarms { changes }) => {
+                changes.iter().map(|change| level_of_rule(change.rule)).max().unwrap_or(FIRST)
+            }
+            Command::AlarmsTold(told) => {
+                told.told.iter().map(|told| level_of_rule(told.rule)).max().unwrap_or(FIRST)
+            }
+            Command::Guarded(guarded) => guarded.act.level(),
             Command::Once(once) => once.act.level(),
             Command::By(by) => by.act.level(),
             _ => FIRST,
@@ -167,6 +176,7 @@ impl Command {
             }
             Command::Once(once) => return Some(RequestKey::Id { id: once.id.clone(), asks: once.asks }),
             Command::By(by) => return by.act.request_key(),
+            Command::Guarded(guarded) => return guarded.act.request_key(),
             _ => {
                 let deduplication = self.kind().properties().deduplication;
                 debug_assert!(!matches!(deduplication, Deduplication::OwnKey), "{:?} has a key", self.kind());
@@ -190,9 +200,21 @@ impl Command {
     pub fn is_auditable(&self) -> bool {
         match self {
             Command::Once(once) => once.act.is_auditable(),
+            Command::Guarded(guarded) => guarded.act.is_auditable(),
             // The JobTracker records a token's last use by itself.
             Command::SetToken(SetToken::Used(_)) => false,
             _ => matches!(self.kind().properties().audit, Audit::Yes),
         }
+    }
+}
+
+/// The feature level from which every node knows the alarm rule.
+fn level_of_rule(rule: AlarmRule) -> u32 {
+    if rule >= AlarmRule::TokenExpiry {
+        EXTENSIONS
+    } else if rule >= AlarmRule::OpenPorts {
+        AUDIT
+    } else {
+        FIRST
     }
 }

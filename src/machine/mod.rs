@@ -26,6 +26,7 @@ mod feed;
 mod finished;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
+pub mod guard;
 mod index;
 mod inventory;
 mod job_log;

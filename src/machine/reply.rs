@@ -205,6 +205,10 @@ pub enum Refusal {
     UnknownTracker(NodeGroup, Identity),
     /// It is not online, so that nobody could be told to leave.
     TrackerOffline(NodeGroup, Identity),
+    /// The command reaches beyond the scope of the caller's token; the text explains how.
+    OutOfScope(String),
+    /// The job with this id or task id does not exist, or is outside the scope of the caller's token.
+    NoJobInScope(String),
 }
 
 impl fmt::Display for Refusal {
@@ -241,6 +245,10 @@ impl fmt::Display for Refusal {
             }
             Refusal::NoDeadRun(job) => {
                 write!(f, "none of the last {LAST_RUNS_SEEN} runs of job {job} is dead")
+            }
+            Refusal::OutOfScope(problem) => f.write_str(problem),
+            Refusal::NoJobInScope(job) => {
+                write!(f, "job {job} is not known, or not in a node group of this token")
             }
             Refusal::UnknownJob => f.write_str("no such job is known"),
             Refusal::TooManyLive(job) => write!(f, "job {job} has {LIVE_RUNS_MAX} live runs already"),

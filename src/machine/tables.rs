@@ -19,7 +19,7 @@ use super::rebuild;
 use super::row::Row;
 use super::rows::Rows;
 use super::writes::Write;
-use crate::domain::{JobId, NodeGroup, Timestamp};
+use crate::domain::{ExecutionId, Identity, JobId, NodeGroup, Timestamp};
 
 /// Rows of the active layer that are copied for a reader. What is more goes on its way to disk first.
 const COPIED_MAX: usize = 1_024;
@@ -99,6 +99,15 @@ impl Tables {
     /// By what lists find jobs. It wants to be [filled](Catalogue::fill) once the machine is open.
     pub fn catalogue(&self) -> &Arc<Catalogue> {
         &self.catalogue
+    }
+
+    /// Whether a TaskTracker with this name has no right to report on the execution. That includes executions that have not started
+    /// yet: their ids can be guessed, and they may start before a command that is proposed now is applied.
+    pub fn is_foreign_execution(&self, execution: ExecutionId, name: Option<&(NodeGroup, Identity)>) -> bool {
+        match self.indexes().execution(execution) {
+            Some((_, holder)) => self.indexes().session(holder) != name,
+            None => execution.0.index() > self.meta().id_base + self.meta().applied,
+        }
     }
 
     pub fn indexes(&self) -> &Indexes {

@@ -186,6 +186,15 @@ fn command(command: &Command) -> Value {
         Command::Note(note) => json!({"note": {
             "what": note.what.words(), "node": note.node, "detail": note.detail,
         }}),
+        Command::Guarded(guarded) => {
+            let (scope, script_kinds) = (&guarded.guard.scope, &guarded.guard.script_kinds);
+            let guard =
+                json!({"node_groups": scope.groups, "kinds": scope.kinds, "script_kinds": script_kinds});
+            let mut act = self::command(&guarded.act);
+            let fields = act.as_object_mut().and_then(|act| act.values_mut().next()?.as_object_mut());
+            fields.map(|fields| fields.insert("guard".into(), guard));
+            act
+        }
         Command::By(by) => {
             let mut act = self::command(&by.act);
             let fields = act.as_object_mut().and_then(|act| act.values_mut().next()?.as_object_mut());
@@ -500,6 +509,8 @@ fn refusal(refusal: &Refusal) -> Value {
         Refusal::UnknownJob => json!({"reason": "unknown_job"}),
         Refusal::TooManyLive(job) => json!({"reason": "too_many_live", "job": text(job)}),
         Refusal::BadLimits(problem) => json!({"reason": "bad_limits", "problem": problem}),
+        Refusal::OutOfScope(problem) => json!({"reason": "out_of_scope", "problem": problem}),
+        Refusal::NoJobInScope(job) => json!({"reason": "no_job_in_scope", "job": job}),
         Refusal::LimitsChanged => json!({"reason": "limits_changed"}),
         Refusal::UnknownGroup(group) => json!({"reason": "unknown_group", "node_group": text(group)}),
         Refusal::GroupInUse { node_group, live, kept, online } => json!({

@@ -45,7 +45,7 @@ pub fn weight_of(message: &FromTracker) -> (Lane, usize) {
 /// The bytes that a command counts for in admission and in an entry: its encoded size, plus an allowance for each job, result
 /// and log line, which take more memory and time than their few bytes suggest.
 pub fn weight(command: &Command) -> usize {
-    let items = match command {
+    let items = match command.innermost() {
         Command::Submit(submit) => submit.jobs.len(),
         Command::Complete(complete) => complete.results.len(),
         Command::BizLog(log) => log.lines.iter().map(|of| of.lines.len()).sum(),
@@ -158,9 +158,8 @@ pub fn group_of(command: &Command) -> Option<&NodeGroup> {
 }
 
 fn jobs_of(command: &Command) -> &[Arc<JobSpec>] {
-    match command {
+    match command.innermost() {
         Command::Submit(submit) => &submit.jobs,
-        Command::Once(once) => jobs_of(&once.act),
         _ => &[],
     }
 }

@@ -15,6 +15,7 @@ mod feedback_drop;
 mod feedback_failed;
 mod feedback_heard;
 mod feedback_retry;
+mod guarded;
 mod on_job;
 mod once;
 mod pause_queue;
@@ -90,6 +91,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::RaiseLevel(raise) => raise_level::apply(change, raise),
         Command::Once(once) => once::apply(change, once),
         Command::SetToken(set) => set_token::apply(change, set),
+        Command::Guarded(guarded) => guarded::apply(change, guarded),
         Command::By(by) => by::apply(change, by),
         // What it tells of is done; the audit has it by its actor.
         Command::Note(_) => Ok(Reply::Done),

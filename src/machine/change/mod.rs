@@ -179,6 +179,11 @@ impl<'a> Change<'a> {
         (self.tables.on_disk_up_to() <= index).then_some(&self.tables.rows)
     }
 
+    /// The rows as they were before this command.
+    pub(super) fn rows_before(&self) -> &'a Rows<'static> {
+        &self.tables.rows
+    }
+
     /// The indexes as they were before this command.
     pub(super) fn indexes(&self) -> &'a Indexes {
         self.tables.indexes()

@@ -6,8 +6,9 @@ use super::extension_block::{frame_tag, put_extended};
 use super::frame::{Frame, Sink, put_frame, put_grown};
 use super::{CodecError, decode_command, encode_command};
 use crate::domain::{Actor, RequestId, SecretParams};
-use crate::machine::command::{By, Command, Fingerprint, Once, SetLimits, Update};
+use crate::machine::command::{By, Command, Fingerprint, Guarded, Once, SetLimits, Update};
 use crate::machine::command_table::CommandKind as Kind;
+use crate::machine::guard::Guard;
 use crate::machine::limits::AddedLimits;
 
 /// The commands that have a second frame version.
@@ -68,6 +69,7 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
             put_frame(out, tag, &(id, asks, encode_command(act)), &[]);
         }
         Command::By(By { actor, act }) => put_frame(out, tag, &(actor, encode_command(act)), &[]),
+        Command::Guarded(Guarded { guard, act }) => put_frame(out, tag, &(guard, encode_command(act)), &[]),
         Command::Note(c) => put_frame(out, tag, c, &[]),
         Command::Forget(c) => put_frame(out, tag, c, &[]),
     }
@@ -138,6 +140,15 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], whole: &'a Bytes) -> Result<
                 return Err(CodecError::Body { tag, problem: "nobody asks for such an act".into() });
             }
             Command::By(By { actor, act: Box::new(act) })
+        }
+        Kind::Guarded => {
+            let (guard, act): (Guard, Bytes) = frame.body()?;
+            // Checked before decoding, which bounds the depth of the recursion.
+            if frame_tag(&act)?.is_some_and(|inner| [tag, Kind::By as u8, Kind::Once as u8].contains(&inner))
+            {
+                return Err(CodecError::Body { tag, problem: "a guard around another wrapper".into() });
+            }
+            Command::Guarded(Guarded { guard, act: Box::new(decode_command(act)?) })
         }
         Kind::Note => Command::Note(frame.body()?),
     })

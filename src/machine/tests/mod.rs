@@ -8,6 +8,7 @@ mod codec;
 mod determinism;
 mod finding;
 mod forgetting;
+mod guard;
 mod listing;
 mod memory_base;
 mod model;

@@ -435,6 +435,7 @@ impl Model {
                 let key = RequestKey::Id { id: once.id.clone(), asks: once.asks };
                 self.once(&key, |model| model.command(&once.act))
             }
+            Command::Guarded(_) => unreachable!("the model has no tokens; `guard` tests these"),
             Command::By(by) => self.command(&by.act),
             Command::Note(_) => Reply::Done,
         }

@@ -79,7 +79,7 @@ impl Leading {
             *expected.entry((spec.node_group.clone(), spec.kind.clone())).or_default() += 1;
         };
         for (command, origin) in taken {
-            if let Command::Submit(submit) = command {
+            if let Command::Submit(submit) = command.innermost() {
                 let at_once =
                     submit.jobs.iter().filter(|spec| spec.one_shot_due(at).is_some_and(|due| due <= at));
                 at_once.for_each(|spec| expect(spec));

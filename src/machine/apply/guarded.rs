@@ -1,0 +1,15 @@
+//! Applies the wrapped command only if the jobs that it reaches are within the caller's scope.
+//!
+//! A denial changes nothing and is not remembered, so the same request can succeed later with another token.
+
+use crate::machine::base::BaseError;
+use crate::machine::change::Change;
+use crate::machine::command::Guarded;
+use crate::machine::reply::Reply;
+
+pub(super) fn apply(change: &mut Change<'_>, guarded: &Guarded) -> Result<Reply, BaseError> {
+    match guarded.guard.check_state(change.rows_before(), &guarded.act)? {
+        Some(refusal) => Ok(Reply::Refused(refusal)),
+        None => super::apply(change, &guarded.act),
+    }
+}

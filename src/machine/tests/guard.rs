@@ -1,0 +1,77 @@
+//! A guarded command is checked against the state in which it is applied, not the one in which it was proposed.
+
+use std::sync::Arc;
+
+use super::memory_base::MemoryBase;
+use crate::domain::{JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId, Timestamp};
+use crate::machine::command::{Cancel, Guarded, JobRef, RequestKey, Submit, Update};
+use crate::machine::guard::Guard;
+use crate::machine::reply::{CancelAnswer, Refusal, SubmitAnswer};
+use crate::machine::{Command, LogEntry, Machine, Reply, codec, level};
+
+fn submit(kind: &str, on_conflict: OnConflict) -> Command {
+    let job =
+        JobSpec::new(NodeGroup::new("trade").unwrap(), TaskId::new("t").unwrap(), Kind::new(kind).unwrap());
+    let jobs = vec![Arc::new(JobSpec { on_conflict, ..job })];
+    Command::Submit(Submit { request: RequestKey::None, jobs, refused: Vec::new() })
+}
+
+fn cancel(job: JobId) -> Command {
+    Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(job), reason: String::new() })
+}
+
+/// By a token for the kind `own` in the group `trade`.
+fn guarded(act: Command) -> Command {
+    let scope =
+        Scope { groups: vec![NodeGroup::new("trade").unwrap()], kinds: vec![Kind::new("own").unwrap()] };
+    Command::Guarded(Guarded { guard: Guard { scope, script_kinds: Vec::new() }, act: Box::new(act) })
+}
+
+/// Applies the commands as one entry, and returns the last reply.
+fn apply(machine: &mut Machine, commands: Vec<Command>) -> Reply {
+    let entry = LogEntry { at: Timestamp::from_millis(1), commands };
+    assert_eq!(codec::decode_entry(codec::encode_entry(&entry)).as_ref(), Ok(&entry));
+    machine.apply(machine.applied_index() + 1, &entry).unwrap().replies.pop().unwrap()
+}
+
+fn machine_with_a_job(kind: &str) -> (Machine, JobId) {
+    let mut machine = Machine::open(Arc::new(MemoryBase::default())).unwrap();
+    let Reply::Submitted(answers) = apply(&mut machine, vec![submit(kind, OnConflict::Ignore)]) else {
+        panic!()
+    };
+    let [SubmitAnswer::Accepted(job)] = answers[..] else { panic!("{answers:?}") };
+    (machine, job)
+}
+
+#[test]
+fn a_job_that_moves_just_before_the_command_is_out_of_reach() {
+    let (mut machine, job) = machine_with_a_job("own");
+    let patch = JobPatch { node_group: Some(NodeGroup::new("payroll").unwrap()), ..JobPatch::default() };
+    let moves = Command::Update(Update {
+        request: RequestKey::None,
+        job: JobRef::Id(job),
+        expected_revision: 0,
+        patch: Some(Box::new(patch)),
+        reason: String::new(),
+    });
+    let reply = apply(&mut machine, vec![moves, guarded(cancel(job))]);
+    assert_eq!(reply, Reply::Refused(Refusal::NoJobInScope(job.to_string())));
+    assert_eq!(apply(&mut machine, vec![cancel(job)]), Reply::Cancelled(CancelAnswer::Cancelled(job)));
+}
+
+#[test]
+fn a_task_id_is_protected_while_a_job_of_another_kind_holds_it() {
+    let (mut machine, job) = machine_with_a_job("own");
+    let replace = || guarded(submit("own", OnConflict::Replace));
+    let reply = apply(&mut machine, vec![submit("sh", OnConflict::Replace), replace()]);
+    assert!(matches!(reply, Reply::Refused(Refusal::OutOfScope(_))), "{reply:?}");
+    let reply = apply(&mut machine, vec![cancel(job), replace()]);
+    assert!(matches!(reply, Reply::Submitted(_)), "{reply:?}");
+}
+
+#[test]
+fn a_guard_needs_its_feature_level_and_wraps_no_other_wrapper() {
+    let once = guarded(cancel(JobId::default()));
+    assert_eq!(once.level(), level::EXTENSIONS);
+    assert!(codec::decode_command(codec::encode_command(&guarded(once))).is_err());
+}
