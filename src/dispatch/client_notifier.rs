@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::domain::{Identity, NodeGroup, RunId, Timestamp};
+use crate::domain::{Identity, NodeGroup, RunId, Scope, Timestamp};
 
 /// How long a handler may take before it counts as failed.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(60);
@@ -28,6 +28,8 @@ pub struct Listening {
     pub window: u32,
     /// When its stream began.
     pub since: Timestamp,
+    /// It receives feedback about these jobs only.
+    pub scope: Scope,
 }
 
 #[derive(Debug)]
@@ -51,6 +53,8 @@ enum Place {
     At { stream: u64, until: Instant, attempt: u32 },
     /// Its answer is proposed.
     Answered,
+    /// It is outside the scope of every listener of its group, and waits for another one.
+    Unclaimed,
 }
 
 /// One that was not answered in time.
@@ -73,6 +77,7 @@ pub struct ClientNotifier {
 
 impl ClientNotifier {
     pub fn attach(&mut self, stream: u64, listening: Listening) {
+        self.release_unclaimed(&listening.node_group);
         self.groups.entry(listening.node_group.clone()).or_default().insert(stream);
         self.listeners.insert(stream, Listener { listening, told: BTreeSet::new(), last_used: 0 });
     }
@@ -89,6 +94,7 @@ impl ClientNotifier {
             streams.remove(&stream);
             if streams.is_empty() {
                 self.groups.remove(&group);
+                self.release_unclaimed(&group);
             }
         }
         Some(group)
@@ -118,10 +124,29 @@ impl ClientNotifier {
         !self.places.get(group).is_some_and(|places| places.contains_key(&run))
     }
 
-    /// Picks the JobClient that was told something the longest ago among those that have room.
-    pub fn tell(&mut self, now: Instant, group: &NodeGroup, run: RunId, attempt: u32) -> Option<u64> {
-        let with_room = self.groups.get(group)?.iter().copied();
-        let with_room = with_room.filter(|stream| self.listeners.get(stream).is_some_and(|it| it.room() > 0));
+    /// The scope of a listener, unless it holds this feedback and may therefore acknowledge it without a check.
+    pub fn scope_to_check(&self, stream: u64, run: RunId) -> Option<&Scope> {
+        let listener = self.listeners.get(&stream).filter(|listener| !listener.told.contains(&run))?;
+        Some(&listener.listening.scope).filter(|scope| !scope.is_all())
+    }
+
+    /// Picks the JobClient that was told something the longest ago among those that have room and whose scope `covers` the run.
+    /// If no scope does, the run stops waiting until another JobClient attaches, so that it does not block the queue.
+    pub fn tell(
+        &mut self,
+        now: Instant,
+        group: &NodeGroup,
+        (run, attempt): (RunId, u32),
+        covers: impl Fn(&Scope) -> bool,
+    ) -> Option<u64> {
+        let is_allowed =
+            |stream: &u64| self.listeners.get(stream).is_some_and(|it| covers(&it.listening.scope));
+        let allowed = self.groups.get(group)?.iter().copied().filter(is_allowed);
+        if allowed.clone().next().is_none() {
+            self.places.entry(group.clone()).or_default().insert(run, Place::Unclaimed);
+            return None;
+        }
+        let with_room = allowed.filter(|stream| self.listeners.get(stream).is_some_and(|it| it.room() > 0));
         let stream = with_room.min_by_key(|stream| self.listeners.get(stream).map(|it| it.last_used))?;
         self.uses += 1;
         let listener = self.listeners.get_mut(&stream)?;
@@ -189,6 +214,14 @@ impl ClientNotifier {
         }
     }
 
+    fn release_unclaimed(&mut self, group: &NodeGroup) {
+        let Some(places) = self.places.get_mut(group) else { return };
+        places.retain(|_, place| *place != Place::Unclaimed);
+        if places.is_empty() {
+            self.places.remove(group);
+        }
+    }
+
     fn take_place(&mut self, group: &NodeGroup, run: RunId) -> Option<Place> {
         let places = self.places.get_mut(group)?;
         let place = places.remove(&run);
@@ -223,7 +256,14 @@ mod tests {
         for (stream, name, window) in streams {
             let identity = Identity::new(format!("c{stream}")).unwrap();
             let (node_group, since) = (group(name), Timestamp::ZERO);
-            let listening = Listening { node_group, identity, start: *stream, window: *window, since };
+            let listening = Listening {
+                node_group,
+                identity,
+                start: *stream,
+                window: *window,
+                since,
+                scope: Scope::default(),
+            };
             notifier.attach(*stream, listening);
         }
         #[expect(clippy::disallowed_methods, reason = "any instant will do")]
@@ -236,21 +276,33 @@ mod tests {
         let (mut notifier, now) = notifier(&[(1, "shop", 2), (2, "shop", 1), (3, "mall", 9)]);
         let shop = group("shop");
         assert_eq!(notifier.room(&shop), 3);
-        let told: Vec<_> = (0..4).map(|n| notifier.tell(now, &shop, run(n), 1)).collect();
+        let told: Vec<_> = (0..4).map(|n| notifier.tell(now, &shop, (run(n), 1), |_| true)).collect();
         assert_eq!(told, [Some(1), Some(2), Some(1), None]);
         assert!(!notifier.is_waiting(&shop, run(0)) && notifier.is_waiting(&shop, run(3)));
         notifier.answered(2, &[run(1)]);
         assert!(!notifier.is_waiting(&shop, run(1)), "its answer is on its way into the log");
-        assert_eq!(notifier.tell(now, &shop, run(3), 1), Some(2));
+        assert_eq!(notifier.tell(now, &shop, (run(3), 1), |_| true), Some(2));
         notifier.concluded(&shop, &[run(1)]);
         assert!(notifier.is_waiting(&shop, run(1)), "the tables say that it is gone, or that it is not");
+    }
+
+    #[test]
+    fn feedback_outside_every_scope_waits_for_the_next_listener() {
+        let (mut notifier, now) = notifier(&[(1, "shop", 9)]);
+        let shop = group("shop");
+        assert_eq!(notifier.tell(now, &shop, (run(0), 1), |_| false), None);
+        assert!(!notifier.is_waiting(&shop, run(0)), "it must not block the feedback behind it");
+        assert_eq!(notifier.next_check(), None, "and it does not count as a failed attempt");
+        let second = notifier.listeners().next().unwrap().1.clone();
+        notifier.attach(2, second);
+        assert!(notifier.is_waiting(&shop, run(0)));
     }
 
     #[test]
     fn what_a_stream_had_when_it_ended_waits_again() {
         let (mut notifier, now) = notifier(&[(1, "shop", 9), (2, "shop", 9)]);
         let shop = group("shop");
-        let told: Vec<_> = (0..4).map(|n| notifier.tell(now, &shop, run(n), 1)).collect();
+        let told: Vec<_> = (0..4).map(|n| notifier.tell(now, &shop, (run(n), 1), |_| true)).collect();
         assert_eq!(told, [Some(1), Some(2), Some(1), Some(2)]);
         notifier.answered(1, &[run(0)]);
         assert_eq!(notifier.detach(1), Some(shop.clone()));
@@ -258,7 +310,7 @@ mod tests {
             (0..4).map(|n| notifier.is_waiting(&shop, run(n))).collect::<Vec<_>>(),
             [false, false, true, false]
         );
-        assert_eq!(notifier.tell(now, &shop, run(2), 1), Some(2));
+        assert_eq!(notifier.tell(now, &shop, (run(2), 1), |_| true), Some(2));
         notifier.detach(2);
         assert_eq!((notifier.groups().count(), notifier.next_check()), (0, None));
     }
@@ -267,8 +319,8 @@ mod tests {
     fn what_is_not_answered_in_time_is_a_failed_try_of_its_own() {
         let (mut notifier, now) = notifier(&[(1, "shop", 9)]);
         let shop = group("shop");
-        notifier.tell(now, &shop, run(0), 3);
-        notifier.tell(now + Duration::from_secs(1), &shop, run(1), 1);
+        notifier.tell(now, &shop, (run(0), 3), |_| true);
+        notifier.tell(now + Duration::from_secs(1), &shop, (run(1), 1), |_| true);
         notifier.thawed(now + Duration::from_secs(2));
         let due = notifier.next_check().unwrap();
         assert_eq!(due, now + Duration::from_secs(2) + ANSWER_WITHIN);

@@ -1,4 +1,4 @@
-//! Who calls: whoever shows a token that the log knows, or the secret that lies beside this node's own data.
+//! Who calls: whoever shows a token that the log knows, or the secret in the data directory of a member.
 //!
 //! That one is how it begins, and how it goes on when every token is lost: who can read the data directory owns the node anyway.
 //! Not here: which call needs which right (`rpc::rights`).
@@ -14,16 +14,19 @@ use parking_lot::Mutex;
 use tonic::metadata::AsciiMetadataValue;
 
 use super::JobTracker;
+use super::member_secrets::{self, MemberSecrets};
 use super::node::lane_of;
 use super::token::TokenText;
+use super::validity::{self, Credential, UsedCredentials, Validity};
 use crate::domain::{Millis, Right, Role, Scope, Timestamp, TokenId, Who};
 use crate::machine::Command;
-use crate::machine::token::SetToken;
+use crate::machine::guard::Guard;
+use crate::machine::token::{SecretHash, SetToken};
 
 /// The file of the node's own secret, in its data directory.
 pub const OWN_SECRET_FILE: &str = "admin-token";
 /// The id of that secret, which no other token has: drawn ones are longer.
-const OWN: &str = "local";
+pub(super) const OWN: &str = "local";
 /// That a token was used is told once in this time.
 const USES_TOLD_EVERY: Millis = Millis::from_secs(3600);
 
@@ -35,6 +38,8 @@ pub struct Caller {
     pub name: String,
     pub role: Role,
     pub scope: Scope,
+    /// `None` if the caller's access cannot end while this node runs.
+    pub validity: Option<Validity>,
     /// What he showed, for calls that another JobTracker answers.
     shown: Option<Arc<str>>,
 }
@@ -52,6 +57,7 @@ impl Caller {
             name: String::new(),
             role: Role::Admin,
             scope: Scope::default(),
+            validity: None,
             shown: shown.map(Into::into),
         }
     }
@@ -82,16 +88,18 @@ pub enum Stranger {
 }
 
 /// What a node needs to know who calls.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Callers {
     /// None where nobody is asked.
     own: Option<TokenText>,
     uses_told: Mutex<BTreeMap<TokenId, Timestamp>>,
+    pub(super) used: UsedCredentials,
+    pub(super) member_secrets: MemberSecrets,
 }
 
 impl Callers {
     pub(super) fn open() -> Callers {
-        Callers { own: None, uses_told: Mutex::default() }
+        Callers::default()
     }
 
     /// Leaves a new secret beside the data, for its owner alone.
@@ -106,7 +114,19 @@ impl Callers {
         let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;
         writeln!(file, "{}", own.reveal())?;
         std::fs::rename(beside, path)?;
-        Ok(Callers { own: Some(own), uses_told: Mutex::default() })
+        Ok(Callers { own: Some(own), ..Callers::default() })
+    }
+
+    pub(super) fn own_hash(&self) -> Option<SecretHash> {
+        self.own.as_ref().map(TokenText::hash)
+    }
+}
+
+/// Starts the background tasks of authentication.
+pub(super) fn start(tracker: &JobTracker) {
+    if tracker.asks_who() {
+        tokio::spawn(validity::end_invalid_credentials(tracker.clone()));
+        tokio::spawn(member_secrets::keep_current(tracker.clone()));
     }
 }
 
@@ -114,6 +134,27 @@ impl JobTracker {
     /// Whether callers are asked who they are.
     pub fn asks_who(&self) -> bool {
         self.callers().own.is_some()
+    }
+
+    /// Like [`JobTracker::caller`], but asks the other members about an `admin-token` secret that this node does not know.
+    ///
+    /// # Errors
+    /// If the token is not valid.
+    pub async fn authenticate(&self, shown: &str) -> Result<Caller, Stranger> {
+        match self.caller(shown) {
+            Err(Stranger::Unknown(id)) if id.as_str() == OWN && self.asks_who() => {
+                self.callers().member_secrets.refresh().await;
+                self.caller(shown)
+            }
+            known => known,
+        }
+    }
+
+    /// The limits on the jobs that a caller may touch; `None` if there are none.
+    pub fn guard_of(&self, caller: &Caller) -> Option<Guard> {
+        let is_closed = |kind: &&_| caller.role != Role::Admin && !caller.scope.kinds.contains(*kind);
+        let script_kinds = self.options().script_kinds.iter().filter(is_closed).cloned().collect();
+        Some(Guard { scope: caller.scope.clone(), script_kinds }).filter(|guard| *guard != Guard::default())
     }
 
     /// Who shows this.
@@ -124,9 +165,15 @@ impl JobTracker {
         let token = TokenText::parse(shown).ok_or(Stranger::NoToken)?;
         let unknown = || Stranger::Unknown(token.id.clone());
         if token.id.as_str() == OWN {
-            let own = self.callers().own.as_ref().filter(|own| token.is(&own.hash()));
-            let owner = |_: &TokenText| Caller { who: Who::Owner, name: "owner".into(), ..Caller::anybody() };
-            return own.map(owner).ok_or_else(unknown);
+            let callers = self.callers();
+            let validity = if callers.own_hash().is_some_and(|own| token.is(&own)) {
+                None
+            } else {
+                let hash = callers.member_secrets.find(|hash| token.is(hash)).ok_or_else(unknown)?;
+                Some(callers.used.track(Credential::MemberSecret(hash)))
+            };
+            let (who, name) = (Who::Owner, "owner".into());
+            return Ok(Caller { who, name, validity, ..Caller::unasked(Some(shown.trim())) });
         }
         let known = self.look(|machine| machine.tables().indexes().token(&token.id).cloned());
         let row = known.filter(|row| token.is(&row.token.hash)).ok_or_else(unknown)?;
@@ -143,6 +190,7 @@ impl JobTracker {
             name,
             role,
             scope: row.token.scope.clone(),
+            validity: Some(self.callers().used.track(Credential::Token(token.id))),
             shown: Some(shown.trim().into()),
         })
     }

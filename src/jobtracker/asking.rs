@@ -4,11 +4,15 @@
 //! What a JobTracker does by itself is done in nobody's name. Not here: how one finds out who calls (`rpc::access`).
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use tokio_util::sync::CancellationToken;
+
 use super::JobTracker;
-use crate::domain::{Actor, Who};
+use crate::domain::{Actor, Scope, Who};
 use crate::machine::audit::{Note, NoteOf};
+use crate::machine::guard::Guard;
 use crate::machine::{Command, Machine, level};
 
 /// How long an act that is done waits for its place in the audit.
@@ -25,6 +29,10 @@ pub struct Asking {
     pub from: Option<IpAddr>,
     /// Another JobTracker passes his call on.
     pub is_relayed: bool,
+    /// The jobs that the caller may touch; `None` for all.
+    pub guard: Option<Arc<Guard>>,
+    /// Cancelled when the caller's token is revoked or expires.
+    pub token_ended: Option<CancellationToken>,
 }
 
 impl Asking {
@@ -36,6 +44,18 @@ impl Asking {
     /// Who asked for what this task does.
     pub fn now() -> Option<Asking> {
         ASKING.try_with(Asking::clone).ok()
+    }
+
+    /// The scope of the current caller. Work that a JobTracker does by itself has no limits.
+    pub fn scope() -> Scope {
+        let scope = ASKING.try_with(|asking| asking.guard.as_ref().map(|guard| guard.scope.clone()));
+        scope.ok().flatten().unwrap_or_default()
+    }
+
+    /// A token for state that outlives the current call: it is also cancelled when the caller's access ends.
+    pub fn cancelled_with_access() -> CancellationToken {
+        let child = ASKING.try_with(|asking| asking.token_ended.as_ref().map(CancellationToken::child_token));
+        child.ok().flatten().unwrap_or_default()
     }
 
     fn actor(self) -> Actor {

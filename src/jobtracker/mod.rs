@@ -16,6 +16,8 @@ pub mod introductions;
 pub mod leader;
 mod log_tail;
 #[cfg(feature = "server")]
+mod member_secrets;
+#[cfg(feature = "server")]
 pub mod metrics;
 mod monitor;
 mod node;
@@ -27,6 +29,8 @@ mod snapshots;
 mod token;
 #[cfg(feature = "server")]
 pub mod traces;
+#[cfg(feature = "server")]
+mod validity;
 mod waiters;
 
 #[cfg(feature = "server")]
@@ -41,6 +45,8 @@ pub use node::{
 };
 #[cfg(feature = "server")]
 pub use token::TokenText;
+#[cfg(feature = "server")]
+pub use validity::Validity;
 pub use waiters::JobMoves;
 
 pub use crate::dispatch::client_notifier::{Listening, WINDOW_DEFAULT, WINDOW_MAX};

@@ -52,6 +52,11 @@ pub trait ForwardTarget: Send + Sync + 'static {
     /// A call with this ticket will come to the client port, from there by way of the node that says so.
     fn expect(&self, ticket: u64, from: IpAddr);
 
+    /// The hash of the secret in the node's `admin-token` file, if it requires tokens.
+    fn admin_secret_hash(&self) -> Option<[u8; 32]> {
+        None
+    }
+
     fn digest(&self) -> Digest;
 
     /// Whether this node has less free disk space than its limit.

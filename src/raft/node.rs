@@ -336,6 +336,22 @@ impl RaftNode {
         peers.call(member.id, within, call).await.map(PeerStatus::from)
     }
 
+    /// The hash of the secret in a member's `admin-token` file; `None` if it has none or runs an older release.
+    ///
+    /// # Errors
+    /// If the member does not respond in time.
+    pub async fn admin_secret_hash(
+        &self,
+        member: &Member,
+        within: Duration,
+    ) -> Result<Option<[u8; 32]>, CallError> {
+        let peers = &self.shared.peers;
+        let mut client = peers.client(member.id, &member.node.peer_addr, Lane::Forward);
+        let call = client.peer_status(peers.request(member.id, pb::PeerStatusRequest {}));
+        let status = peers.call(member.id, within, call).await?;
+        Ok(status.admin_secret_hash[..].try_into().ok())
+    }
+
     /// Tells a member that a call with this ticket comes to its client port, from there by way of this node.
     ///
     /// # Errors

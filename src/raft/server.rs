@@ -293,7 +293,8 @@ impl PeerService for PeerPort {
         let shared = self.shared();
         let uptime = shared.peers.own.monotonic().saturating_duration_since(shared.started);
         let metrics = self.node.metrics();
-        let status = metrics.to_wire(self.target.digest(), uptime, self.wall_ms());
+        let mut status = metrics.to_wire(self.target.digest(), uptime, self.wall_ms());
+        status.admin_secret_hash = self.target.admin_secret_hash().map(Vec::from).unwrap_or_default().into();
         Ok(Response::new(pb::PeerStatusResponse { disk_low: self.target.is_disk_low(), ..status }))
     }
 

@@ -140,6 +140,7 @@ impl NodeMetrics {
             disk_low: false,
             digest: digest.value,
             digest_index: digest.index,
+            admin_secret_hash: Default::default(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime_ms: u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX),
             feature_level_max: level::NEWEST,

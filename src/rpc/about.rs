@@ -6,8 +6,8 @@ use axum::body::Bytes;
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 
 use super::edge::DEADLINE;
-use crate::domain::{JobId, JobSpec, Kind, NodeGroup, Role, RunId, Scope, TaskId};
-use crate::jobtracker::{Caller, JobTracker};
+use crate::domain::{JobId, JobSpec, Kind, NodeGroup, RunId, Scope, TaskId};
+use crate::jobtracker::JobTracker;
 use crate::wire::json::PROTOCOL;
 use crate::wire::{Fault, Reason};
 
@@ -94,10 +94,7 @@ impl About {
         if scope.is_all() {
             return Ok(());
         }
-        let is_within = |job: JobId| {
-            spec_of(tracker, job)
-                .is_some_and(|spec| scope.has_group(&spec.node_group) && scope.has_kind(&spec.kind))
-        };
+        let is_within = |job: JobId| spec_of(tracker, job).is_some_and(|spec| scope.has_job(&spec));
         let outside = || {
             let job = self.jobs.iter().find(|job| !job_of(job).is_some_and(is_within));
             job.or_else(|| {
@@ -117,36 +114,6 @@ impl About {
                 Err(Fault::not_applied(Reason::JobNotFound, text))
             }
         }
-    }
-
-    /// Whoever changes a job of a kind that runs scripts brings one, as whoever submits it does.
-    pub(super) async fn scripts_allowed(&self, tracker: &JobTracker, caller: &Caller) -> Result<(), Fault> {
-        if tracker.options().script_kinds.is_empty() {
-            return Ok(());
-        }
-        let mut kinds: Vec<Kind> = self.kinds.iter().flat_map(Kind::new).collect();
-        if !self.names_no_job() {
-            // It may have become one a moment ago, elsewhere.
-            let _as_far_as_possible = tracker.linearize(DEADLINE).await;
-            let jobs = self.jobs.iter().filter_map(|job| job_of(job));
-            let jobs = jobs.chain(self.tasks.iter().filter_map(|task| job_of_task(tracker, task)));
-            kinds.extend(jobs.filter_map(|job| spec_of(tracker, job)).map(|spec| spec.kind.clone()));
-        }
-        may_bring(tracker, caller, &kinds)
-    }
-}
-
-/// Who submits a script runs it, so only a token that names its kind is good for that.
-pub(super) fn may_bring(tracker: &JobTracker, caller: &Caller, kinds: &[Kind]) -> Result<(), Fault> {
-    let is_closed =
-        |kind: &&Kind| tracker.options().script_kinds.contains(kind) && !caller.scope.kinds.contains(kind);
-    match kinds.iter().find(is_closed) {
-        Some(kind) if caller.role != Role::Admin => {
-            let text =
-                format!("kind {kind} runs scripts, and token {:?} is not one that names it", caller.name);
-            Err(Fault::not_applied(Reason::PermissionDenied, text))
-        }
-        Some(_) | None => Ok(()),
     }
 }
 

@@ -4,6 +4,8 @@
 //! calls too, and [`behind`] before routes that are no calls. A token for some node groups may make those calls alone that name a node group, or a job of one: what names none
 //! is refused, not answered for all.
 
+use std::sync::Arc;
+
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
@@ -16,8 +18,8 @@ use tonic::Status;
 use super::REQUEST_BYTES_MAX;
 use super::about::{About, FRAME_HEAD};
 use super::rights::{self, Need};
-use super::{edge, relay};
-use crate::domain::{Kind, NodeGroup, Right, Role, Who};
+use super::{edge, relay, revocation};
+use crate::domain::{Kind, NodeGroup, Right, Who};
 use crate::http;
 use crate::jobtracker::{Asking, Caller, CommandError, JobTracker, Stranger};
 use crate::ports::Origin;
@@ -35,13 +37,15 @@ pub(super) async fn find_out(
     let shown = shown(request.headers());
     let known = match shown {
         _ if !tracker.asks_who() => Ok(Caller::unasked(shown)),
-        Some(text) => tracker.caller(text),
+        Some(text) => tracker.authenticate(text).await,
         None => Err(Stranger::Silent),
     };
     let announced = relay::ticket(request.headers()).and_then(|ticket| tracker.announced().take(ticket));
     let own = request.extensions().get::<Origin>().map(|origin| origin.from.ip());
     let who = known.as_ref().map_or(Who::Anybody, |caller| caller.who.clone());
-    let asking = Asking { who, from: announced.or(own), is_relayed: announced.is_some() };
+    let guard = known.as_ref().ok().and_then(|caller| tracker.guard_of(caller)).map(Arc::new);
+    let token_ended = known.as_ref().ok().and_then(|caller| Some(caller.validity.as_ref()?.ended().clone()));
+    let asking = Asking { who, from: announced.or(own), is_relayed: announced.is_some(), guard, token_ended };
     match known {
         Ok(caller) => drop(request.extensions_mut().insert(caller)),
         Err(why) => drop(request.extensions_mut().insert(why)),
@@ -66,7 +70,7 @@ pub(super) fn behind(tracker: &JobTracker, need: Need, routes: Router) -> Router
         let may = has(&request, need).and_then(|caller| match need {
             // These tell nothing of node groups apart.
             Need::Right(_) => caller.map_or(Ok(()), for_all),
-            Need::Nothing | Need::Token => Ok(()),
+            Need::Nothing | Need::Token | Need::Scoped(_) => Ok(()),
         });
         match may {
             Ok(()) => next.run(request).await,
@@ -81,8 +85,8 @@ fn has(request: &Request, need: Need) -> Result<Option<&Caller>, Fault> {
     match (request.extensions().get::<Caller>(), need) {
         (caller, Need::Nothing) => Ok(caller),
         (Some(caller), Need::Token) => Ok(Some(caller)),
-        (Some(caller), Need::Right(right)) => may(caller, right).map(|()| Some(caller)),
-        (None, Need::Token | Need::Right(_)) => {
+        (Some(caller), Need::Right(right) | Need::Scoped(right)) => may(caller, right).map(|()| Some(caller)),
+        (None, Need::Token | Need::Right(_) | Need::Scoped(_)) => {
             let why = request.extensions().get::<Stranger>().unwrap_or(&Stranger::Silent);
             Err(Fault::not_applied(Reason::Unauthenticated, why.to_string()))
         }
@@ -92,7 +96,15 @@ fn has(request: &Request, need: Need) -> Result<Option<&Caller>, Fault> {
 /// Lets a call through to its service if its caller may make it.
 pub(super) async fn permit(State(tracker): State<JobTracker>, request: Request, next: Next) -> Response {
     match permitted(&tracker, request).await {
-        Ok(request) => next.run(request).await,
+        Ok(request) => {
+            let validity = request.extensions().get::<Caller>().and_then(|caller| caller.validity.clone());
+            match validity.zip(rights::shape_of(request.uri().path())) {
+                Some((validity, shape)) => {
+                    revocation::while_valid(&tracker, validity, shape, request, next).await
+                }
+                None => next.run(request).await,
+            }
+        }
         Err((request, fault)) => answer(&tracker, &request, &fault),
     }
 }
@@ -109,11 +121,8 @@ async fn permitted(tracker: &JobTracker, request: Request) -> Result<Request, (R
     if need != Need::Nothing && tracker.raft().is_removed() {
         return Err((request, edge::fault(CommandError::Removed)));
     }
-    let guards_scripts = call.is_some_and(|(service, method)| rights::brings_payloads(service, method))
-        && !tracker.options().script_kinds.is_empty();
-    let is_narrow = |caller: &&Caller| !caller.scope.is_all() || guards_scripts && caller.role != Role::Admin;
     let caller = match has(&request, need) {
-        Ok(caller) => caller.filter(|caller| need != Need::Nothing && is_narrow(caller)).cloned(),
+        Ok(caller) => caller.filter(|caller| need != Need::Nothing && !caller.scope.is_all()).cloned(),
         Err(fault) => return Err((request, fault)),
     };
     match (caller, call) {
@@ -158,12 +167,10 @@ async fn within_scope(
     let within = match about {
         Some(about) => match about.outside(&caller.scope) {
             None if needs_kind && about.names_no_job() => Err(not_for("all kinds; name a job".into())),
-            None if rights::brings_payloads(service, method) => {
-                match about.jobs_within(tracker, &caller.scope).await {
-                    Ok(()) => about.scripts_allowed(tracker, caller).await,
-                    outside => outside,
-                }
+            None if rights::affects_all_kinds(service, method) && !caller.scope.kinds.is_empty() => {
+                Err(not_for("all kinds, and this call affects every job of the node group".into()))
             }
+            None if rights::checks_each_job(service, method) => Ok(()),
             None => about.jobs_within(tracker, &caller.scope).await,
             Some(what) => Err(not_for(what)),
         },
@@ -218,6 +225,24 @@ fn note(tracker: &JobTracker, fault: &Fault) {
     tracker.refusals().note(Asking::now().and_then(|asking| asking.from), reason, fault);
 }
 
+/// Counts a denial and returns its status.
+pub(super) fn denied(tracker: &JobTracker, text: impl Into<String>) -> Status {
+    let fault = Fault::not_applied(Reason::PermissionDenied, text);
+    note(tracker, &fault);
+    fault.into()
+}
+
+/// For calls that can ask about a node group or about a JobTracker, which belongs to none.
+pub(super) fn check_unscoped(tracker: &JobTracker) -> Result<(), Status> {
+    if Asking::scope().is_all() {
+        return Ok(());
+    }
+    Err(denied(
+        tracker,
+        "the token is limited to some node groups or kinds; a JobTracker needs one without limits",
+    ))
+}
+
 /// For handlers that look at the node group themselves.
 pub(super) fn check_group<T>(
     tracker: &JobTracker,
@@ -228,10 +253,7 @@ pub(super) fn check_group<T>(
     if NodeGroup::new(group).is_ok_and(|group| caller.scope.has_group(&group)) || caller.scope.is_all() {
         return Ok(());
     }
-    let text = format!("token {:?} is not for node group {group:?}", caller.name);
-    let fault = Fault::not_applied(Reason::PermissionDenied, text);
-    note(tracker, &fault);
-    Err(fault.into())
+    Err(denied(tracker, format!("token {:?} is not for node group {group:?}", caller.name)))
 }
 
 /// The kinds that a call is about whose caller asked for these, or for all by naming none.
@@ -246,10 +268,7 @@ pub(super) fn kinds<T>(
     };
     let is_outside = |kind: &&String| !Kind::new(kind.as_str()).is_ok_and(|kind| scope.has_kind(&kind));
     if let Some(kind) = asked.iter().find(is_outside) {
-        let fault =
-            Fault::not_applied(Reason::PermissionDenied, format!("token {name:?} is not for kind {kind:?}"));
-        note(tracker, &fault);
-        return Err(fault.into());
+        return Err(denied(tracker, format!("token {name:?} is not for kind {kind:?}")));
     }
     let all = || scope.kinds.iter().map(ToString::to_string).collect();
     Ok(if asked.is_empty() { all() } else { asked.to_vec() })

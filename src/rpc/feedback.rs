@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::session::undrawn;
 use crate::domain::{ExecutionId, FieldError, Identity, NodeGroup, RunId, Timestamp};
 use crate::jobtracker::session::FromClient;
-use crate::jobtracker::{Listening, WINDOW_DEFAULT, WINDOW_MAX};
+use crate::jobtracker::{Asking, Listening, WINDOW_DEFAULT, WINDOW_MAX};
 use crate::machine::command::{FeedbackFailure, FeedbackWhich};
 use crate::machine::limits::{FEEDBACK_BATCH_MAX, HANDLER_ERROR_BYTES_MAX};
 use crate::machine::row::{Fate, FeedbackRow, FeedbackState};
@@ -58,9 +58,14 @@ pub(super) fn listening(hello: pb::ListenHello, since: Timestamp) -> Result<List
     }
     let window = if hello.window == 0 { WINDOW_DEFAULT } else { hello.window };
     match (NodeGroup::new(hello.node_group), Identity::new(hello.identity)) {
-        (Ok(node_group), Ok(identity)) if wrong.is_empty() => {
-            Ok(Listening { node_group, identity, start: hello.start_number, window, since })
-        }
+        (Ok(node_group), Ok(identity)) if wrong.is_empty() => Ok(Listening {
+            node_group,
+            identity,
+            start: hello.start_number,
+            window,
+            since,
+            scope: Asking::scope(),
+        }),
         (group, identity) => {
             wrong.extend(group.err().into_iter().chain(identity.err()));
             Err(wrong)

@@ -22,12 +22,12 @@ use super::feedback::{
 use super::hearings::Hearings;
 use super::last_word::{LastWord, ended_by_a_word, said};
 use super::way::{Answering, Way};
-use super::{SESSION_BYTES_MAX, page, relay};
+use super::{SESSION_BYTES_MAX, feedback_scope, page, relay};
 use crate::domain::NodeGroup;
 use crate::jobtracker::leader::{Lane, LeaderHandle, ToLeader};
 use crate::jobtracker::session::ToClient;
-use crate::jobtracker::{Committed, JobTracker, Listening};
-use crate::machine::command::{FeedbackDrop, FeedbackRetry};
+use crate::jobtracker::{Asking, Committed, JobTracker, Listening};
+use crate::machine::command::{FeedbackDrop, FeedbackRetry, FeedbackWhich};
 use crate::machine::limits::FEEDBACK_BATCH_MAX;
 use crate::machine::row::FeedbackGroupRow;
 use crate::machine::{Command, Reply, Rows};
@@ -117,8 +117,8 @@ impl JobClientService for Clients {
         let asked = Asked::of(request.idempotency.take(), "retry_feedback", &request)?;
         let (client_group, which) =
             (group(request.node_group)?, selection(request.selection).map_err(wrong)?);
-        let retry = Command::FeedbackRetry(FeedbackRetry { client_group, which });
-        let (moved, last) = self.until_done(&asked, retry).await?;
+        let retry = |client_group, which| Command::FeedbackRetry(FeedbackRetry { client_group, which });
+        let (moved, last) = self.until_done(&asked, &client_group, &which, retry).await?;
         Ok(Response::new(pb::RetryFeedbackResponse { moved, committed: committed(&last) }))
     }
 
@@ -130,8 +130,8 @@ impl JobClientService for Clients {
         let asked = Asked::of(request.idempotency.take(), "drop_feedback", &request)?;
         let (client_group, which) =
             (group(request.node_group)?, selection(request.selection).map_err(wrong)?);
-        let drop = Command::FeedbackDrop(FeedbackDrop { client_group, which });
-        let (moved, last) = self.until_done(&asked, drop).await?;
+        let drop = |client_group, which| Command::FeedbackDrop(FeedbackDrop { client_group, which });
+        let (moved, last) = self.until_done(&asked, &client_group, &which, drop).await?;
         Ok(Response::new(pb::DropFeedbackResponse { moved, committed: committed(&last) }))
     }
 }
@@ -168,15 +168,24 @@ impl Clients {
             None => counts.dead + counts.pending,
         });
         let next_page_token = found.next.map(|run| run.to_string()).unwrap_or_default();
-        let feedback = found.rows.iter().map(|(run, row)| stored(*run, row)).collect();
+        let scope = Asking::scope();
+        let within = found.rows.iter().filter(|(_, row)| scope.has(&row.node_group, &row.kind));
+        let feedback = within.map(|(run, row)| stored(*run, row)).collect();
         Ok(pb::ListFeedbackResponse { feedback, next_page_token, read: mark, total })
     }
 
     /// A command is bounded; what it leaves over the next one does.
-    async fn until_done(&self, asked: &Asked, command: Command) -> Result<(u64, Committed), Status> {
+    async fn until_done(
+        &self,
+        asked: &Asked,
+        group: &NodeGroup,
+        which: &FeedbackWhich,
+        command: fn(NodeGroup, FeedbackWhich) -> Command,
+    ) -> Result<(u64, Committed), Status> {
         let (mut all, mut step) = (0, 0);
         loop {
-            let done = asked.step(step).propose(&self.tracker, command.clone()).await?;
+            let which = feedback_scope::narrowed(&self.tracker, group, which).await?;
+            let done = asked.step(step).propose(&self.tracker, command(group.clone(), which)).await?;
             let moved = match &done.reply {
                 Reply::FeedbackMoved(moved) => *moved,
                 Reply::Refused(refusal) => return Err(refused(&done, refusal)),

@@ -10,8 +10,8 @@ use super::lists::Problems;
 use super::newest_lines;
 use super::page::{self, Filters};
 use super::views;
-use crate::domain::{FieldError, Identity, JobId, NodeGroup, RunId, TaskId};
-use crate::jobtracker::JobTracker;
+use crate::domain::{FieldError, Identity, JobId, NodeGroup, RunId, Scope, TaskId};
+use crate::jobtracker::{Asking, JobTracker};
 use crate::machine::row::AttemptEnd;
 use crate::machine::{
     BaseError, Cursor, Fed, LineNumber, LogFilter, LogLine, LogOf, LogPlace, LogView, LogWhat, Machine,
@@ -48,6 +48,16 @@ fn is_known(rows: &Rows<'_>, of: LogOf) -> Result<bool, BaseError> {
     }
 }
 
+/// Whether the job of the log is within the scope. Calls for all jobs are limited by their node group filter instead.
+fn is_within(rows: &Rows<'_>, of: LogOf, scope: &Scope) -> Result<bool, BaseError> {
+    match of {
+        LogOf::Job(job) | LogOf::Run(RunId { job, .. }) if !scope.is_all() => {
+            Ok(rows.job_row(job)?.is_some_and(|row| scope.has_job(&row.spec)))
+        }
+        LogOf::All | LogOf::Job(_) | LogOf::Run(_) => Ok(true),
+    }
+}
+
 fn not_found(of: LogOf) -> Status {
     let (reason, text) = match of {
         LogOf::Run(run) => (Reason::RunNotFound, format!("run {run} is unknown or expired")),
@@ -72,9 +82,9 @@ async fn get_page(tracker: &JobTracker, request: pb::GetLogsRequest) -> Result<p
         pb::GetLogsRequest { page_size: 0, page_token: String::new(), consistency: 0, ..request.clone() };
     let (filters, limit) = (Filters::of("logs", &same), page::size(request.page_size));
     let after: Option<LogPlace> = filters.place(&request.page_token)?;
-    let least = request.level_min;
+    let (least, scope) = (request.level_min, Asking::scope());
     let search = |rows: &Rows<'_>, ()| {
-        if !is_known(rows, of)? {
+        if !is_known(rows, of)? || !is_within(rows, of, &scope)? {
             return Ok(None);
         }
         let wanted = |line: &LogView| views::log_entry(line).level >= least;
@@ -98,6 +108,8 @@ pub(super) struct Wanted {
     success: Option<bool>,
     /// In small letters.
     text: String,
+    /// Checked with each read, since a job can move out of the scope while its log is followed.
+    scope: Scope,
 }
 
 impl Wanted {
@@ -132,7 +144,15 @@ impl Wanted {
             problems.add("filter.text", format!("has {chars} characters; at most {TEXT_CHARS_MAX}"));
         }
         let (types, level_min, success) = (filter.types, filter.level_min, filter.success);
-        problems.done(Wanted { of, filter: filter_of, types, level_min, success, text })
+        problems.done(Wanted {
+            of,
+            filter: filter_of,
+            types,
+            level_min,
+            success,
+            text,
+            scope: Asking::scope(),
+        })
     }
 
     fn wants(&self, line: &LogView) -> bool {
@@ -154,7 +174,9 @@ impl Wanted {
         if !is_of || tracker.is_some_and(|who| view.tracker.as_ref() != Some(who)) || !self.wants(&view) {
             return Ok(None);
         }
-        let Some(job) = rows.job_row(view.run.job)? else { return Ok(None) };
+        let Some(job) = rows.job_row(view.run.job)?.filter(|job| self.scope.has_job(&job.spec)) else {
+            return Ok(None);
+        };
         let (node_group, task_id) = (job.spec.node_group.clone(), job.spec.task_id.clone());
         let of_group = self.filter.node_group.as_ref().is_none_or(|group| *group == node_group);
         let of_task = self.filter.task_id.as_ref().is_none_or(|task| *task == task_id);
@@ -210,7 +232,8 @@ async fn search_page(
         pb::SearchLogsRequest { page_size: 0, page_token: String::new(), consistency: 0, ..request.clone() };
     let (filters, limit) = (Filters::of("search", &same), page::size(request.page_size));
     let read = |rows: &Rows<'_>, order, after, limit| {
-        let is_wanted = |line: &LogView| wanted.wants(line);
+        let is_visible = is_within(rows, wanted.of, &wanted.scope)?;
+        let is_wanted = |line: &LogView| is_visible && wanted.wants(line);
         rows.search_log(wanted.of, order, &wanted.filter, is_wanted, after, limit)
     };
     let ((lines, next), mark) = if request.newest_first {

@@ -14,7 +14,8 @@ use super::waits::Reasons;
 use super::{acts, job_logs, lists, page, progress, trace_context, update};
 use crate::calendar::{PreparedCron, typed_expression, typed_zone};
 use crate::domain::{
-    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, RunId, Schedule, TaskId, Timestamp, Who,
+    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, RunId, Schedule, Scope, TaskId, Timestamp,
+    Who,
 };
 use crate::jobtracker::{Asking, Committed, JobTracker};
 use crate::machine::command::{Cancel, ClientOpen, JobRef, RequestKey, Submit};
@@ -241,10 +242,11 @@ impl JobService for Jobs {
         let timeout = timeout.map_err(|problem| wrong(vec![FieldError::new("timeout", problem)]))?;
         let timeout = timeout.map_or(WAIT_MAX, Duration::from).min(WAIT_MAX);
         let deadline = tokio::time::Instant::now() + timeout;
+        let scope = Asking::scope();
         linearize(&self.0).await?;
         loop {
             let mut moves = self.0.job_moves(target.job());
-            let (found, mark) = self.stale(|machine| target.look(machine)).await?;
+            let (found, mark) = self.stale(|machine| target.look(machine, &scope)).await?;
             let (done, state, mut run, content_type) = found.ok_or_else(|| target.not_found())?;
             progress::add(&self.0, run.as_mut());
             let response = pb::WaitResponse { done, state: state.into(), run, content_type, read: mark };
@@ -293,9 +295,9 @@ impl Jobs {
             Some(pb::get_job_request::Target::Task(task)) => (None, Some(task)),
             None => (None, None),
         };
-        let job = job_ref(id, task)?;
+        let (job, scope) = (job_ref(id, task)?, Asking::scope());
         // Most jobs have a run or two, and are looked at on the spot.
-        let few = |machine: &Machine| match view(machine.tables(), &job)? {
+        let few = |machine: &Machine| match view(machine.tables(), &job, &scope)? {
             Some(view) if view.runs_made() > FEW_RUNS => Ok(None),
             Some(view) => {
                 let is_ready = view.state == JobState::Ready;
@@ -307,7 +309,7 @@ impl Jobs {
         let (found, mark) = match read(&self.0, request.consistency, few).await? {
             (Some(found), mark) => (found, mark),
             (None, _) => {
-                let all = |rows: &Rows<'_>, busy| match view(rows, &job)? {
+                let all = |rows: &Rows<'_>, busy| match view(rows, &job, &scope)? {
                     Some(view) => stored(rows, &busy, &view).map(Some),
                     None => Ok(None),
                 };
@@ -328,8 +330,11 @@ impl Jobs {
         let job = job_ref(id, task)?;
         let (after, limit) = (page::after::<u64>(&request.page_token)?, page::size(request.page_size));
         let order = page::order(request.newest_first);
+        let scope = Asking::scope();
         let runs = |rows: &Rows<'_>, ()| match resolve(rows, &job)? {
-            Some(id) if rows.job_row(id)?.is_some() => rows.runs(id, order, after, limit).map(Some),
+            Some(id) if rows.job_row(id)?.is_some_and(|row| scope.has_job(&row.spec)) => {
+                rows.runs(id, order, after, limit).map(Some)
+            }
             Some(_) | None => Ok(None),
         };
         let (found, mark) = read_rows(&self.0, request.consistency, |_| (), runs).await?;
@@ -492,9 +497,9 @@ pub(super) fn failed(done: &Committed) -> Status {
     }
 }
 
-fn view(rows: &Rows<'_>, job: &JobRef) -> Result<Option<JobView>, BaseError> {
+fn view(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<JobView>, BaseError> {
     match resolve(rows, job)? {
-        Some(id) => rows.job_view(id),
+        Some(id) => Ok(rows.job_view(id)?.filter(|view| scope.has_job(&view.row.spec))),
         None => Ok(None),
     }
 }
@@ -555,8 +560,8 @@ impl WaitFor {
         }
     }
 
-    fn look(&self, machine: &Machine) -> Result<Option<Waited>, BaseError> {
-        let Some(view) = machine.tables().job_view(self.job())? else { return Ok(None) };
+    fn look(&self, machine: &Machine, scope: &Scope) -> Result<Option<Waited>, BaseError> {
+        let Some(view) = view(machine.tables(), &JobRef::Id(self.job()), scope)? else { return Ok(None) };
         let content_type = view.row.spec.content_type.to_string();
         match self {
             WaitFor::Job(_) => {

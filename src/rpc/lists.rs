@@ -10,7 +10,7 @@ use super::progress;
 use super::views;
 use super::waits::Reasons;
 use crate::domain::{FieldError, Identity, Kind, NodeGroup, TaskId};
-use crate::jobtracker::JobTracker;
+use crate::jobtracker::{Asking, JobTracker};
 use crate::machine::{Entry, GroupView, JobFilter, JobList, Machine, Place, Queue, Span};
 use crate::wire::{parse_id, pb, read_timestamp};
 
@@ -48,10 +48,12 @@ async fn one_page(
     let after: Option<Place> = filters.place(&request.page_token)?;
     let list = JobList { queue, filter, order: page::order(request.newest_first), after, limit };
     let note = |machine: &Machine| (machine.tables().noted(&list), machine.tables().busy());
+    let scope = Asking::scope();
     let ((mut jobs, next, total), mark) =
         read_rows(tracker, request.consistency, note, |rows, (noted, busy)| {
             let total = noted.total;
-            let found = rows.list(&list, noted)?;
+            let mut found = rows.list(&list, noted)?;
+            found.rows.retain(|entry| scope.has_job(&entry.view.row.spec));
             let reasons = Reasons::new(rows, &busy);
             let jobs: Result<Vec<_>, _> = found.rows.iter().map(|entry| job(&reasons, entry)).collect();
             Ok((jobs?, found.next, total))

@@ -15,11 +15,10 @@ use axum::routing::get;
 use serde_json::json;
 use tonic::{Request, Status};
 
-use super::about::may_bring;
 use super::access::behind;
 use super::job_service::Jobs;
 use super::rights::Need;
-use crate::domain::{Clock, FieldError, JobId, Kind, Right, SystemClock};
+use crate::domain::{Clock, FieldError, JobId, Right, SystemClock};
 use crate::front::Rights;
 use crate::jobtracker::{Caller, JobTracker};
 use crate::lts::{Options, job_of_command};
@@ -31,7 +30,9 @@ use crate::wire::{ANY_IDENTITY, Fault, LtsAnswer, Reason, lts_parameters, pb};
 const BODY_BYTES_MAX: usize = 256 << 10;
 
 /// Commands that change nothing.
-const LOOKS: [&str; 3] = ["status_check_cmd", "jvm_info_get_cmd", "job_load_cmd"];
+const LOOKS: [&str; 2] = ["status_check_cmd", "job_load_cmd"];
+/// Commands that describe the JobTracker's process, which is in no token's scope.
+const ABOUT_THE_PROCESS: [&str; 1] = ["jvm_info_get_cmd"];
 /// Commands that change something, by GET too.
 const CHANGES: [&str; 2] = ["job_add_cmd", "trigger_job_manually_cmd"];
 
@@ -47,8 +48,10 @@ type Said = Result<LtsAnswer, Fault>;
 pub(super) fn routes(tracker: JobTracker) -> Router {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let commands = Commands { tracker: tracker.clone(), probe: Arc::new(Probe::new(clock)) };
-    let looks = behind(&tracker, Need::Right(Right::See), of(&LOOKS, commands.clone()));
-    looks.merge(behind(&tracker, Need::Right(Right::Submit), of(&CHANGES, commands)))
+    let looks = behind(&tracker, Need::Scoped(Right::See), of(&LOOKS, commands.clone()));
+    let process = behind(&tracker, Need::Right(Right::See), of(&ABOUT_THE_PROCESS, commands.clone()));
+    // The scope of a change is checked when its command is proposed.
+    looks.merge(process).merge(behind(&tracker, Need::Scoped(Right::Submit), of(&CHANGES, commands)))
 }
 
 fn of(names: &[&'static str], commands: Commands) -> Router {
@@ -127,20 +130,23 @@ impl Commands {
     }
 
     async fn run(&self, command: &str, parameters: Parameters, caller: &Caller) -> Said {
+        // The body may have arrived long after the token was checked.
+        if let Some(Err(why)) = caller.validity.as_ref().map(|validity| validity.check(&self.tracker)) {
+            return Err(Fault::not_applied(Reason::Unauthenticated, why.to_string()));
+        }
         match command {
             "status_check_cmd" => Ok(LtsAnswer::success("ok")),
             "jvm_info_get_cmd" => Ok(LtsAnswer::success("ok").with(self.probe.look().to_json())),
-            "job_add_cmd" => self.add(parameters, caller).await,
+            "job_add_cmd" => self.add(parameters).await,
             "job_load_cmd" => Ok(LtsAnswer::success("not needed: jobs are not preloaded")),
             _ => self.trigger(parameters).await,
         }
     }
 
-    async fn add(&self, mut parameters: Parameters, caller: &Caller) -> Said {
+    async fn add(&self, mut parameters: Parameters) -> Said {
         let text = parameters.remove("job").ok_or_else(|| missing("job"))?;
         let job = job_of_command(&text, &Options::default(), self.tracker.now())
             .map_err(|wrong| Fault::wrong_fields(vec![wrong]))?;
-        may_bring(&self.tracker, caller, &Kind::new(&job.kind).into_iter().collect::<Vec<_>>())?;
         let idempotency = request_id(&mut parameters);
         let request = pb::SubmitRequest { jobs: vec![job], idempotency };
         let done = Jobs(self.tracker.clone()).submit(Request::new(request)).await.map_err(fault)?;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tonic::{Request, Response, Status};
 
+use super::access;
 use super::at_leader::not_leader;
 use super::edge::{linearize, read_rows, storage, wrong};
 use super::{log_level, relay};
@@ -35,6 +36,9 @@ impl MonitorService for Monitor {
         request: Request<pb::QuerySeriesRequest>,
     ) -> Result<Response<pb::QuerySeriesResponse>, Status> {
         let request = request.into_inner();
+        if request.scope() == pb::SeriesScope::Jobtracker {
+            access::check_unscoped(&self.0)?;
+        }
         let query = query(&request, self.0.now()).map_err(|error| wrong(vec![error]))?;
         let read = |rows: &Rows<'_>, ()| {
             let mut reading = Reading::new(query);
@@ -70,8 +74,10 @@ impl MonitorService for Monitor {
     ) -> Result<Response<pb::GetProcessResponse>, Status> {
         let name = request.get_ref().identity.as_str();
         let process = if name.is_empty() || name == self.0.name() {
+            access::check_unscoped(&self.0)?;
             self.myself()?
         } else if let Some(member) = self.member(name) {
+            access::check_unscoped(&self.0)?;
             return ask(&self.0, &member, &request).await;
         } else if let Some(told) = self.ask_leader(&request).await {
             return Ok(told);

@@ -1,6 +1,10 @@
 //! Which right each call needs: the one list of it. A test looks that no call is missing.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use crate::domain::Right;
+use crate::wire::json::PROTOCOL;
 
 /// What must be known of a caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,6 +14,42 @@ pub(super) enum Need {
     /// Who he is.
     Token,
     Right(Right),
+    /// A right, for a route that is safe for scoped tokens.
+    Scoped(Right),
+}
+
+/// How long a call can stay open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CallShape {
+    Short,
+    /// One response, for which the call may wait.
+    LongPoll,
+    ServerStream,
+    Bidirectional,
+}
+
+/// The shape of the call with this gRPC path; `None` if the call needs no token.
+pub(super) fn shape_of(path: &str) -> Option<CallShape> {
+    static SHAPES: LazyLock<BTreeMap<String, Option<CallShape>>> = LazyLock::new(|| {
+        let mut shapes = BTreeMap::new();
+        for service in PROTOCOL.services() {
+            for call in service.methods() {
+                let shape = match (of_call(service.name(), call.name()), call.name()) {
+                    (Need::Nothing, _) => None,
+                    _ if call.is_client_streaming() => Some(CallShape::Bidirectional),
+                    _ if call.is_server_streaming() => Some(CallShape::ServerStream),
+                    // Every read may wait, if only for a leader.
+                    (Need::Right(Right::See), _) | (_, "Poll" | "Hear") => Some(CallShape::LongPoll),
+                    _ => Some(CallShape::Short),
+                };
+                shapes.insert(format!("/{}/{}", service.full_name(), call.name()), shape);
+            }
+        }
+        shapes
+    });
+    // gRPC's own services: health needs no token, and reflection is bidirectional.
+    let other = || (!path.starts_with("/grpc.health.")).then_some(CallShape::Bidirectional);
+    SHAPES.get(path).copied().unwrap_or_else(other)
 }
 
 /// The need of a gRPC call, by its service and method. What is not here is for admins, until somebody thinks of it.
@@ -90,9 +130,29 @@ pub(super) fn is_about_all_kinds(service: &str, method: &str) -> bool {
     matches!((service, method), ("JobService", "SearchLogs" | "TailLogs"))
 }
 
-/// Calls that bring what a job is to run.
-pub(super) fn brings_payloads(service: &str, method: &str) -> bool {
-    matches!((service, method), ("JobService", "SubmitJob" | "Submit" | "Update"))
+/// Calls that act on a whole node group or TaskTracker, whatever the kinds of its jobs.
+pub(super) fn affects_all_kinds(service: &str, method: &str) -> bool {
+    service == "NodeService" && of_call(service, method) != Need::Right(Right::See)
+}
+
+/// Calls that check each job when they reach it: commands through `machine::guard`, lists by filtering. For these, a job that is
+/// gone must not fail the whole call or its retry.
+pub(super) fn checks_each_job(service: &str, method: &str) -> bool {
+    matches!(
+        (service, method),
+        (
+            "JobService",
+            "Cancel"
+                | "Terminate"
+                | "Retry"
+                | "Suspend"
+                | "Resume"
+                | "Trigger"
+                | "Delete"
+                | "Update"
+                | "ListJobs"
+        ) | ("SelectionService", "SelectJobs" | "ActOnJobs")
+    )
 }
 
 /// Calls whose handler looks at the node group itself: streams, and what names runs of any group.
@@ -103,7 +163,6 @@ pub(super) fn looks_itself(service: &str, method: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::json::PROTOCOL;
 
     #[test]
     fn every_call_has_its_need() {

@@ -15,7 +15,7 @@ use super::edge::{DEADLINE, linearize, read_rows, wrong};
 use super::job_service::{Jobs, reason};
 use super::{acts, lists};
 use crate::domain::{FieldError, JobId, RunId};
-use crate::jobtracker::JobTracker;
+use crate::jobtracker::{Asking, JobTracker};
 use crate::machine::{Entry, JobList, Machine, Order, Rows};
 use crate::wire::pb::job_service_server::JobService as _;
 use crate::wire::pb::selection_service_server::SelectionService;
@@ -45,11 +45,12 @@ impl SelectionService for Selections {
         filter.kinds = lists::kinds(&self.0, &request, &asked.kind)?;
         linearize(&self.0).await?;
         let mut list = JobList { queue, filter, order: Order::Oldest, after: None, limit: PAGE };
-        let mut taken = BTreeSet::new();
+        let (mut taken, scope) = (BTreeSet::new(), Asking::scope());
         loop {
             let note = |machine: &Machine| machine.tables().noted(&list);
             let read = |rows: &Rows<'_>, noted| {
-                let page = rows.list(&list, noted)?;
+                let mut page = rows.list(&list, noted)?;
+                page.rows.retain(|entry| scope.has_job(&entry.view.row.spec));
                 Ok((page.rows.iter().map(Taken::of).collect::<Vec<_>>(), page.next))
             };
             let ((found, next), _) = read_rows(&self.0, pb::Consistency::Stale.into(), note, read).await?;
@@ -160,6 +161,10 @@ impl One {
                 Ok((false, outcome)) => return Ok(refused(outcome, in_words(outcome))),
                 Err(status) => Fault::from(status),
             };
+            if fault.reason == Reason::JobNotFound {
+                // A scoped token gets this error where other tokens get the outcome.
+                return Ok(refused("NOT_FOUND", in_words("NOT_FOUND")));
+            }
             let may_yet = fault.reason.is_retryable();
             if fault.reason == Reason::IdempotencyMismatch || may_yet && Instant::now() >= until {
                 return Err(fault.into());

@@ -19,6 +19,7 @@ use super::at_leader::not_leader;
 use super::edge::wrong;
 use super::last_word::{LastWord, ended_by_a_word, said};
 use super::session::{Terms, from_tracker, hello as read_hello, to_tracker};
+use super::tracker_scope::TrackerScope;
 use crate::domain::ExecutionId;
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::introductions::{About, Introduced};
@@ -46,6 +47,7 @@ pub(super) fn open(
     let [version, host] = [&hello.sdk_version, &hello.host].map(|text| cut(text.clone(), ABOUT_BYTES_MAX));
     let about = About { version, host, pid: hello.pid };
     let hello = read_hello(hello).map_err(wrong)?;
+    let scope = TrackerScope::of(tracker, &hello.node_group, &hello.identity)?;
     let identity = hello.identity.clone();
     let (outbox, inbox) = mpsc::channel(OUTBOX_MESSAGES_MAX);
     let number = tracker.next_stream();
@@ -78,6 +80,7 @@ pub(super) fn open(
         stream: number,
         dropped,
         progress: Telling::new(Arc::clone(tracker.progress()), identity, number),
+        scope,
         silence,
         ended,
         last_word,
@@ -101,6 +104,7 @@ struct Listener {
     /// The number of the next line, for executions whose last lines found no room.
     dropped: BTreeMap<ExecutionId, u64>,
     progress: Telling,
+    scope: TrackerScope,
     /// How long the TaskTracker may say nothing.
     silence: Duration,
     /// The responses have ended, and so does the session, whatever the TaskTracker still says.
@@ -140,7 +144,10 @@ impl Listener {
             let Some(message) = said(message, |envelope| envelope.message)? else { return Ok(()) };
             if let Message::Progress(told) = message {
                 for one in told.executions {
-                    self.progress.tell(ExecutionId::from_u64(one.execution), (one.done, one.total));
+                    let execution = ExecutionId::from_u64(one.execution);
+                    if self.scope.may_report_progress(&self.tracker, execution) {
+                        self.progress.tell(execution, (one.done, one.total));
+                    }
                 }
                 continue;
             }
@@ -158,13 +165,14 @@ impl Listener {
     }
 
     /// False when the term is over. Waits for room: a TaskTracker is read no faster than its messages are applied.
-    async fn take(&mut self, what: FromTracker) -> bool {
+    async fn take(&mut self, mut what: FromTracker) -> bool {
         match what {
             FromTracker::BizLogs(lines) => return self.take_lines(lines),
             FromTracker::Heartbeat { sequence, .. } => {
                 self.heartbeats.send_replace(sequence);
             }
-            FromTracker::Completed { ref results, .. } => {
+            FromTracker::Completed { ref mut results, .. } => {
+                self.scope.strip_foreign_runs(&self.tracker, results);
                 results.iter().for_each(|result| self.progress.forget(result.execution));
             }
             FromTracker::Returned { ref executions, .. } => {

@@ -12,7 +12,7 @@ use super::job_service::{check_cron, failed, reason, resolve, spell};
 use super::views;
 use crate::domain::extension::PatchExtension;
 use crate::domain::{FieldError, JobId, JobPatch, JobSpec, JobType, Schedule, SchedulePatch, Timestamp};
-use crate::jobtracker::{Committed, JobTracker};
+use crate::jobtracker::{Asking, Committed, JobTracker};
 use crate::machine::command::{RequestKey, Update};
 use crate::machine::reply::UpdateAnswer;
 use crate::machine::{Command, Reply, level};
@@ -76,7 +76,8 @@ pub(super) async fn update(
         Some(id) => machine.tables().job_row(id),
         None => Ok(None),
     });
-    let current = found.map_err(|error| storage(&error))?;
+    // Validation errors would describe a job that the caller may not read.
+    let current = found.map_err(|error| storage(&error))?.filter(|row| Asking::scope().has_job(&row.spec));
     let patch = current.map(|row| patch(&row.spec, values, &paths, tracker.now())).transpose();
     let (patch, violations) = match patch {
         Ok(patch) => (patch, None),

@@ -82,7 +82,7 @@ impl JobTracker {
         command: Command,
         within: Duration,
     ) -> Result<Committed, CommandError> {
-        self.carry(Proposal::of(lane, RequestKey::None, command), within).await
+        self.carry_guarded(Proposal::of(lane, RequestKey::None, command), within).await
     }
 
     /// The same for a command that does not carry the key of its request: the first answer is given again.
@@ -95,10 +95,14 @@ impl JobTracker {
         command: Command,
         within: Duration,
     ) -> Result<Committed, CommandError> {
-        self.carry(Proposal::of(command.lane(), request, command), within).await
+        self.carry_guarded(Proposal::of(command.lane(), request, command), within).await
     }
 
-    async fn carry(&self, proposal: Proposal, within: Duration) -> Result<Committed, CommandError> {
+    pub(super) async fn carry(
+        &self,
+        proposal: Proposal,
+        within: Duration,
+    ) -> Result<Committed, CommandError> {
         if self.shared.raft.identity().cluster().is_none() {
             return Err(CommandError::NotInitialized);
         }
@@ -154,10 +158,10 @@ impl JobTracker {
 
     /// Checks disk space, quotas and the room in the admission queue.
     fn admit(&self, leader: &LeaderHandle, lane: Lane, command: &Command) -> Result<Pass, CommandError> {
-        if self.lacks_disk_space() && matches!(command, Command::Submit(_) | Command::BizLog(_)) {
+        if self.lacks_disk_space() && matches!(command.innermost(), Command::Submit(_) | Command::BizLog(_)) {
             return Err(CommandError::DiskLow);
         }
-        if let Command::Submit(submit) = command {
+        if let Command::Submit(submit) = command.innermost() {
             let jobs = submit.jobs.iter().map(|job| &**job);
             let taken = self.quotas().take(tokio::time::Instant::now(), jobs);
             taken.map_err(|Exceeded { retry_after, message }| CommandError::Busy { retry_after, message })?;
@@ -244,6 +248,11 @@ impl ForwardTarget for JobTracker {
 
     fn is_disk_low(&self) -> bool {
         JobTracker::is_disk_low(self)
+    }
+
+    #[cfg(feature = "server")]
+    fn admin_secret_hash(&self) -> Option<[u8; 32]> {
+        self.callers().own_hash()
     }
 
     fn digest(&self) -> Digest {

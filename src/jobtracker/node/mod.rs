@@ -2,6 +2,7 @@
 
 mod answers;
 mod commands;
+mod guarded;
 mod leader_news;
 mod once;
 mod options;
@@ -310,6 +311,8 @@ impl JobTracker {
         alarm::start(&tracker);
         #[cfg(feature = "server")]
         traces::start(&tracker);
+        #[cfg(feature = "server")]
+        super::access::start(&tracker);
         Ok((tracker, port))
     }
 

@@ -11,7 +11,7 @@ use tonic::Status;
 use super::book::{Book, Has};
 use crate::jobtracker::leader::{Lane, LeaderHandle, ToLeader};
 use crate::jobtracker::session::{FromClient, ToClient};
-use crate::jobtracker::{JobTracker, Listening};
+use crate::jobtracker::{Asking, JobTracker, Listening};
 use crate::machine::row::{FeedbackRow, FeedbackState};
 use crate::rpc::at_leader::not_leader;
 use crate::rpc::edge::within;
@@ -48,7 +48,7 @@ impl Link {
             listening,
             book: watch::Sender::default(),
             hold: tracker.options().sessions.heartbeat,
-            gone: CancellationToken::new(),
+            gone: Asking::cancelled_with_access(),
         };
         Ok((Arc::new(link), told))
     }
@@ -76,8 +76,8 @@ impl Link {
         self.gone.is_cancelled() || self.book.borrow().is_over()
     }
 
-    pub(super) fn has_window_of(&self, listening: &Listening) -> bool {
-        self.listening.window >= listening.window
+    pub(super) fn can_serve(&self, listening: &Listening) -> bool {
+        self.listening.window >= listening.window && self.listening.scope == listening.scope
     }
 
     /// What was not answered goes to others.

@@ -68,7 +68,7 @@ impl Hearings {
         };
         let mut links = self.links.lock();
         let known = links.get(&who).filter(|link| !link.is_over());
-        if let Some(link) = known.filter(|link| link.has_window_of(listening)) {
+        if let Some(link) = known.filter(|link| link.can_serve(listening)) {
             return Ok(Arc::clone(link));
         }
         if links.len() >= HEARERS_MAX && !links.contains_key(&who) {

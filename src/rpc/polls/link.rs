@@ -11,8 +11,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::book::{Book, Over};
-use crate::jobtracker::JobTracker;
+use crate::domain::Scope;
 use crate::jobtracker::leader::LeaderHandle;
+use crate::jobtracker::{Asking, JobTracker};
 use crate::rpc::at_leader::not_leader;
 use crate::rpc::session_stream::{self, HEARTBEATS_MISSED, Responses};
 use crate::wire::pb::session_request::Message;
@@ -27,9 +28,11 @@ pub(super) struct Link {
     say: mpsc::Sender<pb::SessionRequest>,
     book: watch::Sender<Book>,
     kinds: Vec<String>,
+    /// The scope of the token that opened the session, by which its messages are checked.
+    scope: Scope,
     /// How long a poll waits for news.
     hold: Duration,
-    /// Whoever polled went away without its answer.
+    /// Whoever polled went away without its answer, or the token that opened the session has ended.
     gone: CancellationToken,
 }
 
@@ -57,8 +60,9 @@ impl Link {
             say,
             book: watch::Sender::new(Book::new(poll)),
             kinds: poll.kinds.clone(),
+            scope: Asking::scope(),
             hold: tracker.options().sessions.heartbeat,
-            gone: CancellationToken::new(),
+            gone: Asking::cancelled_with_access(),
         };
         Ok((Arc::new(link), responses))
     }
@@ -80,6 +84,10 @@ impl Link {
 
     pub(super) fn takes_kinds_of(&self, poll: &pb::PollRequest) -> bool {
         self.kinds == poll.kinds
+    }
+
+    pub(super) fn has_scope_of_caller(&self) -> bool {
+        self.scope == Asking::scope()
     }
 
     /// Answers when a quorum has confirmed the leader and there is news, or after a while without.

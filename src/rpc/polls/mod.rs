@@ -19,6 +19,7 @@ use self::book::{EXECUTIONS_A_CALL, Over};
 use self::link::Link;
 use super::edge::{within, wrong};
 use super::session::from_tracker;
+use super::tracker_scope::TrackerScope;
 use crate::domain::{ExecutionId, FieldError, Identity, NodeGroup};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
@@ -63,7 +64,7 @@ impl Polls {
         leader: &LeaderHandle,
         mut poll: pb::PollRequest,
     ) -> Result<pb::PollResponse, Status> {
-        let who = Who::read(&poll.node_group, &poll.identity, poll.start_number)?;
+        let (who, _) = self.identify(&poll.node_group, &poll.identity, poll.start_number)?;
         poll.capacity = poll.capacity.max(1);
         for _ in 0..SESSIONS_A_POLL {
             let link = self.link(leader, &who, &poll)?;
@@ -78,7 +79,7 @@ impl Polls {
     }
 
     pub(super) async fn report(&self, report: pb::ReportRequest) -> Result<pb::ReportResponse, Status> {
-        let who = Who::read(&report.node_group, &report.identity, report.start_number)?;
+        let (who, _) = self.identify(&report.node_group, &report.identity, report.start_number)?;
         let pb::ReportRequest { logs, progress, .. } = report;
         let logs: Vec<_> = logs.into_iter().filter(|of| !of.lines.is_empty()).collect();
         if logs.iter().any(|of| of.lines[0].number == 0) {
@@ -106,14 +107,15 @@ impl Polls {
         &self,
         complete: pb::CompleteRequest,
     ) -> Result<pb::CompleteResponse, Status> {
-        let who = Who::read(&complete.node_group, &complete.identity, complete.start_number)?;
+        let (who, scope) = self.identify(&complete.node_group, &complete.identity, complete.start_number)?;
         let mut results = complete.results;
         check_count("results", results.len())?;
         self.name_runs(&mut results);
         let completed = Message::Completed(pb::Completed { results: results.clone(), free_slots: 0 });
         let read =
             from_tracker(completed).map_err(|errors| wrong(errors.into_iter().map(own_path).collect()))?;
-        let Some(FromTracker::Completed { results: read, .. }) = read.filter(|_| !results.is_empty()) else {
+        let Some(FromTracker::Completed { results: mut read, .. }) = read.filter(|_| !results.is_empty())
+        else {
             return Err(wrong(vec![FieldError::new("results", "is empty; give at least one")]));
         };
         let answers = within(async {
@@ -122,13 +124,14 @@ impl Polls {
             {
                 return Ok(answers);
             }
+            scope.strip_foreign_runs(&self.tracker, &mut read);
             unlinked::complete(&self.tracker, &who, read).await
         });
         Ok(pb::CompleteResponse { answers: answers.await? })
     }
 
     pub(super) async fn give_back(&self, back: pb::ReturnRequest) -> Result<pb::ReturnResponse, Status> {
-        let who = Who::read(&back.node_group, &back.identity, back.start_number)?;
+        let (who, _) = self.identify(&back.node_group, &back.identity, back.start_number)?;
         let returned = pb::Returned { executions: back.executions, reason: back.reason };
         within(async {
             match self.known(&who) {
@@ -140,8 +143,15 @@ impl Polls {
         Ok(pb::ReturnResponse {})
     }
 
+    /// The TaskTracker that a request names, if the caller may act as it.
+    fn identify(&self, node_group: &str, identity: &str, start: u64) -> Result<(Who, TrackerScope), Status> {
+        let who = Who::read(node_group, identity, start)?;
+        let scope = TrackerScope::of(&self.tracker, &who.node_group, &who.identity)?;
+        Ok((who, scope))
+    }
+
     fn known(&self, who: &Who) -> Option<Arc<Link>> {
-        self.links.lock().get(who).filter(|link| !link.is_over()).cloned()
+        self.links.lock().get(who).filter(|link| !link.is_over() && link.has_scope_of_caller()).cloned()
     }
 
     fn has_newer(&self, who: &Who, than: &Arc<Link>) -> bool {
@@ -151,7 +161,10 @@ impl Polls {
     /// The session on which a poll is told; a new one if need be.
     fn link(&self, leader: &LeaderHandle, who: &Who, poll: &pb::PollRequest) -> Result<Arc<Link>, Status> {
         let mut links = self.links.lock();
-        if let Some(link) = links.get(who).filter(|link| !link.is_over() && link.takes_kinds_of(poll)) {
+        if let Some(link) = links
+            .get(who)
+            .filter(|link| !link.is_over() && link.takes_kinds_of(poll) && link.has_scope_of_caller())
+        {
             return Ok(Arc::clone(link));
         }
         if links.len() >= POLLERS_MAX && !links.contains_key(who) {

@@ -75,11 +75,9 @@ pub(super) async fn give_back(
 /// Those that a TaskTracker of another name has: they are not this one's to end.
 fn strangers(tracker: &JobTracker, who: &Who, executions: &[ExecutionId]) -> BTreeSet<ExecutionId> {
     tracker.look(|machine| {
-        let indexes = machine.tables().indexes();
-        let is_strangers = |execution: &ExecutionId| {
-            let holder = indexes.execution(*execution).and_then(|(_, session)| indexes.session(session));
-            holder.is_some_and(|(group, identity)| (group, identity) != (&who.node_group, &who.identity))
-        };
+        let name = (who.node_group.clone(), who.identity.clone());
+        let is_strangers =
+            |execution: &ExecutionId| machine.tables().is_foreign_execution(*execution, Some(&name));
         executions.iter().copied().filter(is_strangers).collect()
     })
 }

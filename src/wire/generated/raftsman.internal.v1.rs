@@ -536,6 +536,9 @@ pub struct PeerStatusResponse {
     /// The index that the digest is of.
     #[prost(uint64, tag = "11")]
     pub digest_index: u64,
+    /// SHA-256 of the secret in its `admin-token` file, which the other members accept too. Empty if it requires no tokens.
+    #[prost(bytes = "bytes", tag = "35")]
+    pub admin_secret_hash: ::prost::bytes::Bytes,
     /// Of its binary.
     #[prost(string, tag = "12")]
     pub version: ::prost::alloc::string::String,

@@ -8651,6 +8651,7 @@ pub struct ListFeedbackResponse {
     #[prost(message, optional, tag = "3")]
     pub read: ::core::option::Option<ReadMark>,
     /// How many there are on all pages.
+    /// With a scoped token, it also counts feedback outside the scope.
     #[prost(uint64, optional, tag = "4")]
     pub total: ::core::option::Option<u64>,
 }

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::Leading;
 use super::proposal::Origin;
 use crate::dispatch::client_notifier::{ClientNotifier, Listening};
-use crate::domain::{NodeGroup, RunId, Timestamp};
+use crate::domain::{NodeGroup, RunId, Scope, Timestamp};
 use crate::jobtracker::leader::door::{Lane, Pass};
 use crate::jobtracker::session::{ClientOutbox, FromClient, ToClient};
 use crate::machine::command::{FeedbackFailed, FeedbackFailure, FeedbackHeard};
@@ -102,16 +102,27 @@ impl Leading {
         let Some(client_group) = self.notifying.notifier.group_of(stream).cloned() else { return };
         let group = client_group.clone();
         let (command, runs) = match what {
-            FromClient::Heard(runs) => {
+            FromClient::Heard(mut runs) => {
+                runs.retain(|run| self.may_acknowledge(stream, &group, *run));
                 (Command::FeedbackHeard(FeedbackHeard { client_group, runs: runs.clone() }), runs)
             }
-            FromClient::Failed(failures) => {
+            FromClient::Failed(mut failures) => {
+                failures.retain(|failure| self.may_acknowledge(stream, &group, failure.run));
                 let runs = failures.iter().map(|failure| failure.run).collect();
                 (Command::FeedbackFailed(FeedbackFailed { client_group, failures }), runs)
             }
         };
         self.notifying.notifier.answered(stream, &runs);
         self.lanes.push(Lane::Drain, command, Origin::Feedback { group, runs, done, _pass: Some(pass) });
+    }
+
+    /// Whether the feedback is within the listener's scope.
+    fn may_acknowledge(&self, stream: u64, group: &NodeGroup, run: RunId) -> bool {
+        self.notifying.notifier.scope_to_check(stream, run).is_none_or(|scope| {
+            // A disk that fails here fails the next entry too, and that ends the node.
+            let row = self.machine.read().tables().feedback_row(group, run);
+            matches!(row, Ok(Some(row)) if scope.has(&row.node_group, &row.kind))
+        })
     }
 
     /// Handlers that take too long have failed.
@@ -141,8 +152,7 @@ impl Leading {
         }
         let mut more = BTreeSet::new();
         for group in std::mem::take(&mut self.notifying.dirty) {
-            let told = self.tell_group(now, at, &group)?;
-            if told == TELL_MAX {
+            if self.tell_group(now, at, &group)? {
                 more.insert(group);
             }
         }
@@ -150,25 +160,37 @@ impl Leading {
         Ok(())
     }
 
-    fn tell_group(&mut self, now: Instant, at: Timestamp, group: &NodeGroup) -> Result<usize, BaseError> {
+    /// Returns whether to look again at once.
+    fn tell_group(&mut self, now: Instant, at: Timestamp, group: &NodeGroup) -> Result<bool, BaseError> {
         let room = self.notifying.notifier.room(group).min(TELL_MAX);
         if room == 0 {
-            return Ok(0);
+            return Ok(false);
         }
-        let due = self.due(group, at, room)?;
-        let told = due.len();
+        let (mut told, mut unclaimed) = (0, 0);
         let mut letters: BTreeMap<u64, Letters> = BTreeMap::new();
-        for (run, row) in due {
-            let Some(stream) = self.notifying.notifier.tell(now, group, run, row.tries + 1) else { break };
+        let machine = Arc::clone(&self.machine);
+        let machine = machine.read();
+        for run in self.due(&machine, group, at) {
+            let Some(row) = machine.tables().feedback_row(group, run)? else { continue };
+            let covers = |scope: &Scope| scope.has(&row.node_group, &row.kind);
+            let Some(stream) = self.notifying.notifier.tell(now, group, (run, row.tries + 1), covers) else {
+                unclaimed += usize::from(!self.notifying.notifier.is_waiting(group, run));
+                continue;
+            };
             letters.entry(stream).or_default().add(run, row);
+            told += 1;
+            if told == room {
+                break;
+            }
         }
+        drop(machine);
         for (stream, letters) in letters {
             if !self.send_letters(stream, letters) {
                 // It does not read, or is gone: what it was told waits for another.
                 self.notifying.forget(stream);
             }
         }
-        Ok(told)
+        Ok(told == TELL_MAX || unclaimed > 0)
     }
 
     fn send_letters(&self, stream: u64, letters: Letters) -> bool {
@@ -176,26 +198,13 @@ impl Leading {
         letters.messages.into_iter().all(|message| outbox.try_send(ToClient::Feedback(message)).is_ok())
     }
 
-    /// What waits and whose time has come, with its rows.
-    fn due(
-        &self,
-        group: &NodeGroup,
-        at: Timestamp,
-        limit: usize,
-    ) -> Result<Vec<(RunId, Arc<FeedbackRow>)>, BaseError> {
-        let machine: &Machine = &self.machine.read();
-        let Some(of_group) = machine.tables().indexes().feedback(group) else { return Ok(Vec::new()) };
+    /// The first runs whose feedback is due and not at a JobClient.
+    fn due(&self, machine: &Machine, group: &NodeGroup, at: Timestamp) -> Vec<RunId> {
+        let Some(of_group) = machine.tables().indexes().feedback(group) else { return Vec::new() };
         // A record's time is the cluster's, which the tables may have seen before this node's clock gets there.
         let at = at.max(machine.now());
         let due = of_group.pending().take_while(|(next_try, _)| *next_try <= at).map(|(_, run)| run);
-        let waiting = due.filter(|run| self.notifying.notifier.is_waiting(group, *run)).take(limit);
-        let mut found = Vec::new();
-        for run in waiting {
-            if let Some(row) = machine.tables().feedback_row(group, run)? {
-                found.push((run, row));
-            }
-        }
-        Ok(found)
+        due.filter(|run| self.notifying.notifier.is_waiting(group, *run)).take(TELL_MAX).collect()
     }
 }
 

@@ -134,12 +134,8 @@ impl Leading {
         executions: impl Iterator<Item = ExecutionId>,
     ) -> BTreeSet<ExecutionId> {
         let machine = self.machine.read();
-        let indexes = machine.tables().indexes();
-        let is_strangers = |execution: &ExecutionId| match indexes.execution(*execution) {
-            Some((_, holder)) => holder != session && indexes.session(holder) != indexes.session(session),
-            None => false,
-        };
-        executions.filter(is_strangers).collect()
+        let name = machine.tables().indexes().session(session);
+        executions.filter(|execution| machine.tables().is_foreign_execution(*execution, name)).collect()
     }
 
     /// What is not its own is acknowledged like any other result that comes too late, and changes nothing.
@@ -185,7 +181,9 @@ impl Leading {
     fn biz_logs(&mut self, session: SessionId, lines: Vec<Lines>, pass: Pass) {
         let last = |lines: &Lines| (lines.first + lines.lines.len() as u64).saturating_sub(1);
         let up_to = lines.iter().map(|lines| (lines.execution, last(lines))).collect();
-        let lines = lines.into_iter().map(|lines| {
+        // Lines for executions of others are acknowledged and dropped, like lines that come too late.
+        let strangers = self.of_strangers(session, lines.iter().map(|lines| lines.execution));
+        let lines = lines.into_iter().filter(|lines| !strangers.contains(&lines.execution)).map(|lines| {
             let Lines { execution, first, lines } = lines;
             ExecutionLines { execution, first, lines }
         });

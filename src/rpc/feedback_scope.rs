@@ -1,0 +1,60 @@
+//! Narrows a selection of feedback to the jobs within a token's scope.
+//!
+//! The node group and kind in a feedback record never change, so a command that names the records found here cannot reach others.
+
+use tonic::Status;
+
+use super::edge::read_rows;
+use crate::domain::{NodeGroup, RunId, Scope};
+use crate::jobtracker::{Asking, JobTracker};
+use crate::machine::command::FeedbackWhich;
+use crate::machine::limits::FEEDBACK_BATCH_MAX;
+use crate::machine::{BaseError, Order, Rows};
+use crate::wire::pb;
+
+/// The selection for the next command of the current call.
+pub(super) async fn narrowed(
+    tracker: &JobTracker,
+    group: &NodeGroup,
+    which: &FeedbackWhich,
+) -> Result<FeedbackWhich, Status> {
+    let scope = Asking::scope();
+    if scope.is_all() {
+        return Ok(which.clone());
+    }
+    let select = |rows: &Rows<'_>, ()| match which {
+        FeedbackWhich::Runs(runs) => named(rows, group, runs, &scope),
+        FeedbackWhich::Dead | FeedbackWhich::Pending => first_batch(rows, group, which, &scope),
+    };
+    let (runs, _) = read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), select).await?;
+    Ok(FeedbackWhich::Runs(runs))
+}
+
+fn named(rows: &Rows<'_>, group: &NodeGroup, runs: &[RunId], scope: &Scope) -> Result<Vec<RunId>, BaseError> {
+    let mut found = Vec::new();
+    for run in runs {
+        if rows.feedback_row(group, *run)?.is_some_and(|row| scope.has(&row.node_group, &row.kind)) {
+            found.push(*run);
+        }
+    }
+    Ok(found)
+}
+
+fn first_batch(
+    rows: &Rows<'_>,
+    group: &NodeGroup,
+    which: &FeedbackWhich,
+    scope: &Scope,
+) -> Result<Vec<RunId>, BaseError> {
+    let (dead, mut after, mut found) = (Some(*which == FeedbackWhich::Dead), None, Vec::new());
+    loop {
+        let page = rows.feedback(group, dead, Order::Oldest, after, FEEDBACK_BATCH_MAX)?;
+        let within = page.rows.iter().filter(|(_, row)| scope.has(&row.node_group, &row.kind));
+        found.extend(within.map(|(run, _)| *run));
+        after = page.next;
+        if after.is_none() || found.len() >= FEEDBACK_BATCH_MAX {
+            found.truncate(FEEDBACK_BATCH_MAX);
+            return Ok(found);
+        }
+    }
+}
