@@ -35,7 +35,16 @@ async fn closed_as(count: usize, name: Option<&str>) -> (Cluster, String) {
     closed_with(count, |options| options.name = name.map_or(options.name.clone(), str::to_owned)).await
 }
 
-async fn closed_with(count: usize, set: impl Fn(&mut NodeOptions)) -> (Cluster, String) {
+pub(crate) async fn closed_with(count: usize, set: impl Fn(&mut NodeOptions)) -> (Cluster, String) {
+    closed_at_level(count, 0, set).await
+}
+
+/// Level 0 is the newest.
+pub(crate) async fn closed_at_level(
+    count: usize,
+    feature_level: u32,
+    set: impl Fn(&mut NodeOptions),
+) -> (Cluster, String) {
     let tune = |_, mut options: NodeOptions| {
         options.tokens = true;
         set(&mut options);
@@ -45,7 +54,7 @@ async fn closed_with(count: usize, set: impl Fn(&mut NodeOptions)) -> (Cluster, 
     // Only its founder makes it, and nobody knows before who that is.
     for node in 0..count {
         let mut client = pb::cluster_service_client::ClusterServiceClient::new(cluster.channel(node).await);
-        if let Ok(made) = client.init(cluster.all()).await {
+        if let Ok(made) = client.init(pb::InitRequest { feature_level, ..cluster.all() }).await {
             return (cluster, made.into_inner().token);
         }
     }
@@ -356,7 +365,7 @@ async fn a_token_for_a_node_group_reaches_that_one_alone() {
     assert_eq!(refused.expect_err("it is not for that group").code(), tonic::Code::PermissionDenied);
     assert_eq!(turned_away(), before + 1, "it is counted like any other");
 
-    // A JobClient hears its own group alone, which may be about runs of any.
+    // A JobClient listens for its own group only.
     let hear = async |group: &str| {
         let failed = json!([{ "run_id": format!("{other}/0"), "attempt": 1 }]);
         let hear = json!({

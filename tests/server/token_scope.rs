@@ -1,0 +1,434 @@
+//! Authorization over objects: no call reads or changes anything outside its token's scope, directly or indirectly.
+
+use raftsman::domain::Kind;
+use raftsman::machine::level::NEWEST;
+use raftsman::wire::Reason;
+use raftsman::wire::json::{PROTOCOL, word};
+use serde_json::{Value, json};
+
+use crate::access::{closed_at_level, http};
+use crate::any_call::{Api, TIMEOUT, all_calls, eventually, long_sessions, text};
+use crate::cluster::Cluster;
+
+/// In the params, results and log lines of all jobs outside the scope.
+const SECRET: &str = "classified";
+/// Calls that concern no stored object, or check access themselves.
+const WITHOUT_OBJECT: &str = "Init Subscribe PreviewCron GetCaller OpenClient";
+/// Calls about the whole cluster, which no scoped token may make.
+const CLUSTER_WIDE: &str = "CreateToken ListTokens RevokeToken ListAlarms SilenceAlarm UnsilenceAlarm TestTarget Status \
+    AddNode PromoteNode RemoveNode TransferLeader ExportLog SaveSnapshot Digest GetLimits SetLimits FinishUpgrade \
+    ListFeedbackGroups ListSlowEntries GetLogLevel SetLogLevel";
+
+const DENIED: Option<Reason> = Some(Reason::PermissionDenied);
+const HIDDEN: Option<Reason> = Some(Reason::JobNotFound);
+/// The call succeeds, and leaves out or ignores the objects outside the scope.
+const FILTERED: Option<Reason> = None;
+
+/// A call, its request, and the error that it must get.
+type Case = (&'static str, Value, Option<Reason>);
+
+/// A cluster with jobs inside and outside the scope of one token. The scope always includes the group `trade` and the kind `own`.
+struct World {
+    cluster: Cluster,
+    admin: Api,
+    /// An admin's token with a scope, so that no call fails for lack of a right. It calls a follower if there is one.
+    user: Api,
+    /// The node group and kind of the jobs outside the scope.
+    group: &'static str,
+    kind: &'static str,
+    /// Jobs outside the scope. The dead one has feedback waiting for `trade`.
+    waiting: String,
+    dead: String,
+    running: String,
+    /// The execution of `running`, which the TaskTracker `victim` holds.
+    execution: Value,
+    /// A waiting job within the scope, with the same task id as `waiting` in another group.
+    own: String,
+}
+
+fn tasktracker(group: &str, identity: &str, more: Value) -> Value {
+    with(json!({ "node_group": group, "identity": identity, "start_number": "7" }), more)
+}
+
+fn with(mut object: Value, more: Value) -> Value {
+    let Value::Object(more) = more else { panic!("{more} is not an object") };
+    object.as_object_mut().expect("it is an object").extend(more);
+    object
+}
+
+fn own_job(task: &str, more: Value) -> Value {
+    with(json!({ "task_id": task, "node_group": "trade", "kind": "own" }), more)
+}
+
+/// Submits a job and lets a TaskTracker take it. Returns the ids of the job and of its execution.
+async fn start(api: &Api, identity: &str, job: Value) -> (String, Value) {
+    let poll = tasktracker(&text(&job["node_group"]), identity, json!({ "kinds": [job["kind"]] }));
+    let id = api.submit(job).await;
+    (id, api.ok("Poll", poll).await["jobs"][0]["execution"].clone())
+}
+
+async fn finish(api: &Api, identity: &str, job: Value, error: &str) -> String {
+    let group = text(&job["node_group"]);
+    let (id, execution) = start(api, identity, job).await;
+    let result = json!({ "execution": execution, "action": "EXECUTE_EXCEPTION", "error": error });
+    api.ok("Complete", tasktracker(&group, identity, json!({ "results": [result] }))).await;
+    api.ok("Poll", tasktracker(&group, identity, json!({ "leave": true }))).await;
+    id
+}
+
+impl World {
+    /// The token is limited to node groups.
+    async fn by_group(nodes: usize, level: u32) -> World {
+        World::new(nodes, level, json!([]), ("payroll", "own")).await
+    }
+
+    /// The token is also limited to a kind, and shares its group with other kinds.
+    async fn by_kind(nodes: usize, level: u32) -> World {
+        World::new(nodes, level, json!(["own"]), ("trade", "other")).await
+    }
+
+    async fn new(
+        nodes: usize,
+        level: u32,
+        kinds: Value,
+        (group, kind): (&'static str, &'static str),
+    ) -> World {
+        let (cluster, admin) = closed_at_level(nodes, level, long_sessions).await;
+        let leader = cluster.leader().await;
+        let follower = Api::new(&cluster, (leader + 1) % nodes, &admin);
+        eventually("the follower knows the token", async || {
+            follower.call("ListTokens", json!({})).await.ok()
+        })
+        .await;
+        let scope =
+            json!({ "name": "user", "role": "ADMIN", "node_groups": ["trade", "spare"], "kinds": kinds });
+        let user = follower.with_new_token(scope).await;
+        let admin = Api::new(&cluster, leader, &admin);
+        let job = |task: &str, more| {
+            with(
+                json!({ "task_id": task, "node_group": group, "kind": kind, "params": { "p": SECRET } }),
+                more,
+            )
+        };
+        let waiting = admin.submit(job("waiting", json!({ "trigger_delay": "1h" }))).await;
+        let feedback =
+            json!({ "need_feedback": true, "submit_node_group": "trade", "retry": { "retries_max": 0 } });
+        let dead = finish(&admin, "earlier", job("dead", feedback), SECRET).await;
+        let (running, execution) = start(&admin, "victim", job("running", json!({}))).await;
+        let own =
+            user.submit(own_job("waiting", json!({ "node_group": "spare", "trigger_delay": "1h" }))).await;
+        World { cluster, admin, user, group, kind, waiting, dead, running, execution, own }
+    }
+
+    /// Everything about the objects outside the scope, as an admin sees it.
+    async fn outside(&self) -> Vec<Value> {
+        let mut seen = Vec::new();
+        for job in [&self.waiting, &self.dead, &self.running] {
+            seen.push(self.admin.ok("GetJob", json!({ "job_id": job })).await["job"].take());
+            seen.push(self.admin.ok("GetLogs", json!({ "job_id": job })).await["entries"].take());
+        }
+        seen.push(self.admin.ok("ListFeedback", json!({ "node_group": "trade" })).await["feedback"].take());
+        seen.push(self.admin.ok("ListNodes", json!({ "identity": "victim", "node_group": self.group })).await["nodes"].take());
+        seen.push(self.admin.ok("ListAudit", json!({})).await["records"].take());
+        assert!(seen.iter().all(|part| !part.is_null()), "{seen:?}");
+        seen
+    }
+
+    fn job_cases(&self) -> Vec<Case> {
+        let World { group, kind, waiting, dead, running, own, .. } = self;
+        let by_task = if *group == "trade" { HIDDEN } else { DENIED };
+        let mut cases = Vec::new();
+        for call in ["Cancel", "Suspend", "Resume", "Trigger", "Delete", "Retry", "GetJob", "ListRuns"] {
+            cases.push((call, json!({ "job_id": waiting }), HIDDEN));
+            cases.push((call, json!({ "task": { "node_group": group, "task_id": "dead" } }), by_task));
+        }
+        for call in ["Terminate", "Retry", "GetRun", "Wait", "GetLogs"] {
+            cases.extend([dead, running].map(|job| (call, json!({ "run_id": format!("{job}/0") }), HIDDEN)));
+        }
+        for call in ["SearchLogs", "TailLogs"] {
+            cases.push((call, json!({ "filter": { "job_id": dead } }), HIDDEN));
+            cases.push((call, json!({ "filter": { "node_group": group } }), DENIED));
+        }
+        let feedback = json!({ "need_feedback": true, "submit_node_group": "payroll" });
+        let mut jobs = vec![
+            own_job("new", json!({ "node_group": group, "kind": kind })),
+            own_job("new", feedback.clone()),
+        ];
+        jobs.extend(
+            ["IGNORE", "REJECT", "REPLACE"]
+                .map(|rule| own_job("waiting", json!({ "node_group": group, "on_conflict": rule }))),
+        );
+        for job in jobs {
+            cases.push(("SubmitJob", json!({ "job": job }), DENIED));
+            cases.push(("Submit", json!({ "jobs": [own_job("first", json!({})), job] }), DENIED));
+        }
+        let update =
+            |id: &str, job: Value, mask: &str| json!({ "job_id": id, "job": job, "update_mask": mask });
+        cases.extend([
+            ("Update", update(waiting, json!({ "priority": 1 }), "priority"), HIDDEN),
+            // The error for a patch that does not fit would describe the job.
+            ("Update", update(waiting, json!({ "cron": { "expression": "0 0 2 * * ?" } }), "cron"), HIDDEN),
+            ("Update", update(own, json!({ "node_group": group }), "node_group"), DENIED),
+            ("Update", update(own, json!({ "node_group": group, "kind": kind }), "node_group,kind"), DENIED),
+            ("Update", update(own, feedback, "need_feedback,submit_node_group"), DENIED),
+            ("ListJobs", json!({ "node_group": group, "kind": kind }), DENIED),
+            ("ListJobs", json!({ "node_group": "trade" }), FILTERED),
+            ("ListJobs", json!({ "job_ids": [own, waiting] }), FILTERED),
+            ("SelectJobs", json!({ "filter": { "node_group": group, "kind": kind } }), DENIED),
+            ("SelectJobs", json!({ "filter": { "job_ids": [own, waiting] } }), FILTERED),
+        ]);
+        let acts = PROTOCOL.get_enum_by_name("raftsman.v1.JobAct").expect("the protos have it");
+        for act in acts.values().skip(1).map(|act| word(&acts, act.number())) {
+            let ids = match act.as_str() {
+                "CANCEL" | "SUSPEND" | "RESUME" | "TRIGGER" | "DELETE" => json!([waiting, dead]),
+                _ => json!([format!("{dead}/0"), format!("{running}/0")]),
+            };
+            cases.push(("ActOnJobs", json!({ "act": act, "ids": ids }), FILTERED));
+        }
+        cases
+    }
+
+    fn node_cases(&self) -> Vec<Case> {
+        let World { group, kind, dead, running, execution, .. } = self;
+        let mut cases: Vec<Case> =
+            CLUSTER_WIDE.split_whitespace().map(|call| (call, json!({}), DENIED)).collect();
+        // Counters and TaskTrackers belong to a node group, whatever their kinds.
+        for call in
+            ["CountJobs", "ListNodes", "ListNodeEvents", "ListNodeGroups", "ListGroupStats", "QuerySeries"]
+        {
+            cases.extend(
+                [json!({}), json!({ "node_group": "payroll" })].map(|request| (call, request, DENIED)),
+            );
+        }
+        let victim = json!({ "node_group": group, "identity": "victim" });
+        cases.extend(
+            ["DrainTaskTracker", "UndrainTaskTracker", "SetSlots"].map(|call| (call, victim.clone(), DENIED)),
+        );
+        cases
+            .extend(["PauseGroup", "ResumeGroup"].map(|call| (call, json!({ "node_group": group }), DENIED)));
+        let hello = json!({ "capacity": 1, "running": [execution] });
+        cases.extend([
+            ("DeleteNodeGroup", json!({ "name": group }), DENIED),
+            ("ListAudit", json!({ "node_group": "trade" }), DENIED),
+            ("QuerySeries", json!({ "node_group": "trade", "scope": "JOBTRACKER" }), DENIED),
+            ("GetProcess", json!({ "node_group": "payroll", "identity": "victim" }), DENIED),
+            ("GetProcess", json!({ "node_group": "trade" }), DENIED),
+            ("GetProcess", json!({ "node_group": "trade", "identity": "n1" }), DENIED),
+            ("Session", json!({ "hello": tasktracker(group, "victim", hello.clone()) }), DENIED),
+            (
+                "Session",
+                json!({ "hello": tasktracker(group, "new", json!({ "capacity": 1, "kinds": [kind] })) }),
+                DENIED,
+            ),
+            ("Poll", tasktracker(group, "victim", hello), DENIED),
+            ("Poll", tasktracker(group, "new", json!({ "kinds": [kind] })), DENIED),
+        ]);
+        let line = json!({ "number": 1, "level": "INFO", "text": "forged" });
+        let result = |execution: &Value, job: &str| json!({ "results": [{ "execution": execution, "action": "EXECUTE_SUCCESS", "run_id": format!("{job}/0") }] });
+        let progress = json!([{ "execution": execution, "done": 1, "total": 2 }]);
+        let reports = [
+            (
+                "Report",
+                json!({ "logs": [{ "execution": execution, "lines": [line] }], "progress": progress }),
+            ),
+            ("Return", json!({ "executions": [execution] })),
+            ("Complete", result(execution, running)),
+            // A late result is recorded in the log of the run that it names.
+            ("Complete", result(&json!("1"), dead)),
+        ];
+        for (call, report) in reports {
+            cases.push((call, tasktracker(group, "victim", report.clone()), DENIED));
+            // With a session under the victim's identity in another group, and without any session.
+            cases.extend(
+                ["victim", "absent"].map(|name| (call, tasktracker("spare", name, report.clone()), FILTERED)),
+            );
+        }
+        cases
+    }
+
+    fn feedback_cases(&self) -> Vec<Case> {
+        let run = format!("{}/0", self.dead);
+        let failed = json!([{ "run_id": run, "attempt": 1 }]);
+        let mut cases = vec![
+            ("Listen", json!({ "hello": tasktracker("payroll", "c", json!({})) }), DENIED),
+            ("Hear", tasktracker("payroll", "c", json!({})), DENIED),
+            ("Hear", tasktracker("trade", "c", json!({ "heard": [run], "leave": true })), FILTERED),
+            ("Hear", tasktracker("trade", "c", json!({ "failed": failed, "leave": true })), FILTERED),
+            ("ListFeedback", json!({ "node_group": "payroll" }), DENIED),
+            ("ListFeedback", json!({ "node_group": "trade" }), FILTERED),
+        ];
+        for call in ["RetryFeedback", "DropFeedback"] {
+            for selection in
+                [json!({ "runs": { "run_ids": [run] } }), json!({ "pending": {} }), json!({ "dead": {} })]
+            {
+                cases.push((call, json!({ "node_group": "payroll", "selection": selection }), DENIED));
+                cases.push((call, json!({ "node_group": "trade", "selection": selection }), FILTERED));
+            }
+        }
+        cases
+    }
+
+    async fn assert_nothing_outside_is_reached(self) {
+        let cases = [self.job_cases(), self.node_cases(), self.feedback_cases()].concat();
+        for call in all_calls() {
+            let mut covered = WITHOUT_OBJECT.split_whitespace().chain(cases.iter().map(|case| case.0));
+            assert!(covered.any(|name| name == call.name()), "add a case for {}", call.name());
+        }
+        start(&self.user, "victim", own_job("session", json!({ "node_group": "spare" }))).await;
+        let before = self.outside().await;
+        let at_leader = Api::new(&self.cluster, self.cluster.leader().await, &self.user.token);
+        let mut wrong = Vec::new();
+        for (call, request, expected) in cases {
+            let api = if call == "Listen" { &at_leader } else { &self.user };
+            let result = api.call(call, request.clone()).await;
+            let shown = format!("{result:?}");
+            let names_a_job = call == "SelectJobs" && shown.contains(&format!("\"{}\"", self.waiting));
+            if result.err().map(|fault| fault.reason) != expected || shown.contains(SECRET) || names_a_job {
+                wrong.push(format!("{call} {request}: {shown}"));
+            }
+        }
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+        assert_eq!(self.outside().await, before);
+        self.cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_call_reaches_another_node_group() {
+    World::by_group(3, NEWEST).await.assert_nothing_outside_is_reached().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_call_reaches_another_kind() {
+    World::by_kind(3, NEWEST).await.assert_nothing_outside_is_reached().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_call_reaches_another_kind_before_the_upgrade_is_finished() {
+    World::by_kind(1, 6).await.assert_nothing_outside_is_reached().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retries_and_bulk_steps_work_within_the_scope_and_the_log_has_the_guard_from_level_7() {
+    for level in [6, NEWEST] {
+        let World { cluster, admin, user, own, waiting, .. } = World::by_kind(1, level).await;
+        let delete = json!({ "job_id": own, "idempotency": { "request_id": "d1" } });
+        for _ in 0..2 {
+            assert_eq!(user.ok("Delete", delete.clone()).await["outcome"], "DELETED");
+        }
+        let left = user.submit(own_job("left", json!({ "trigger_delay": "1h" }))).await;
+        let step = user.ok("ActOnJobs", json!({ "act": "SUSPEND", "ids": [own, left, waiting] })).await;
+        assert_eq!(step["done"], 1, "{step}");
+        assert_eq!(
+            [&step["refused"][0]["outcome"], &step["refused"][1]["outcome"]],
+            ["NOT_FOUND"; 2],
+            "{step}"
+        );
+
+        let (mut entries, mut log) =
+            (admin.open("ExportLog", json!({})).await.expect("it is allowed"), String::new());
+        while let Some(entry) = entries.next().await.expect("the log is read") {
+            log += &entry.to_string();
+        }
+        assert_eq!(log.contains("guard"), level == NEWEST, "level {level}");
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_listener_receives_its_own_feedback_from_behind_that_of_other_kinds() {
+    let World { cluster, admin, user, dead, .. } = World::by_kind(1, NEWEST).await;
+    let feedback =
+        json!({ "need_feedback": true, "submit_node_group": "trade", "retry": { "retries_max": 0 } });
+    let own = finish(&user, "w", own_job("mine", feedback), "failed").await;
+    let mut stream =
+        user.open("Listen", json!({ "hello": tasktracker("trade", "a", json!({ "window": 1 })) })).await;
+    let stream = stream.as_mut().expect("it is allowed");
+    stream.next().await.expect("the welcome comes first");
+    let first = tokio::time::timeout(TIMEOUT, stream.next()).await.expect("it is not blocked");
+    assert_eq!(
+        first.expect("it is open").expect("it has feedback")["feedback"]["feedback"][0]["job_id"],
+        own
+    );
+    let heard = admin.ok("Hear", tasktracker("trade", "b", json!({}))).await;
+    assert_eq!(
+        heard["feedback"][0]["job_id"], dead,
+        "the other feedback has waited for a listener that may see it"
+    );
+
+    let pending = json!({ "node_group": "trade", "selection": { "pending": {} } });
+    assert_eq!(user.ok("DropFeedback", pending).await["moved"], 1);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_job_that_leaves_the_scope_disappears_from_open_calls() {
+    let World { cluster, admin, user, own, .. } = World::by_group(1, NEWEST).await;
+    let mut tail =
+        user.open("TailLogs", json!({ "filter": { "job_id": own } })).await.expect("it is allowed");
+    let leave = async {
+        tail.next().await.expect("the stream begins with its position");
+        let moved = json!({ "job_id": own, "job": { "node_group": "payroll" }, "update_mask": "node_group" });
+        admin.ok("Update", moved).await;
+        admin.ok("Cancel", json!({ "job_id": own, "reason": SECRET })).await;
+        let back = user.submit(own_job("marker", json!({}))).await;
+        admin.ok("GetJob", json!({ "job_id": back })).await["read"]["read_index"]
+            .as_u64()
+            .expect("it is a number")
+    };
+    let (waited, index) = tokio::join!(user.call("Wait", json!({ "job_id": own })), leave);
+    assert_eq!(waited.map_err(|fault| fault.reason), Err(Reason::JobNotFound));
+    loop {
+        let message = tail.next().await.expect("it is open").expect("it continues");
+        assert!(!message.to_string().contains("payroll"), "{message}");
+        let position = text(&message["token"]).split('-').next().and_then(|index| index.parse::<u64>().ok());
+        if position >= Some(index) {
+            break;
+        }
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_token_for_scripts_replaces_a_script() {
+    let scripts = |options: &mut raftsman::jobtracker::NodeOptions| {
+        options.script_kinds = vec![Kind::new("sh").expect("it is a kind")];
+    };
+    let (cluster, admin) = closed_at_level(1, NEWEST, scripts).await;
+    let admin = Api::new(&cluster, 0, &admin);
+    admin.submit(own_job("backup", json!({ "kind": "sh", "trigger_delay": "1h" }))).await;
+    let user = admin.with_new_token(json!({ "name": "user", "role": "SUBMITTER" })).await;
+    let submit = async |rule: &str| {
+        user.call("SubmitJob", json!({ "job": own_job("backup", json!({ "on_conflict": rule })) })).await
+    };
+    assert_eq!(submit("REPLACE").await.err().map(|fault| fault.reason), DENIED);
+    assert_eq!(submit("IGNORE").await.expect("the token may read the job")["outcome"], "EXISTS");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lts_commands_work_within_the_scope_only() {
+    let world = World::by_kind(1, NEWEST).await;
+    let before = world.outside().await;
+    let run = async |command: &str, parameters: &[(&str, &str)]| {
+        let url = format!("{}/-/{command}", world.user.address);
+        let url = reqwest::Url::parse_with_params(&url, parameters).expect("it is a URL");
+        http().post(url).bearer_auth(&world.user.token).send().await.expect("it responds").status().as_u16()
+    };
+    let add = async |group: &str, kind: &str, task: &str| {
+        let job =
+            json!({ "taskId": task, "taskTrackerNodeGroup": group, "kind": kind, "replaceOnExist": true });
+        run("job_add_cmd", &[("job", &job.to_string())]).await
+    };
+    let trigger =
+        async |job: &str| run("trigger_job_manually_cmd", &[("nodeGroup", "spare"), ("jobId", job)]).await;
+    assert_eq!([add("payroll", "own", "t").await, add("trade", "other", "t").await], [400; 2]);
+    assert_eq!([add("trade", "own", "waiting").await, trigger(&world.waiting).await], [400; 2]);
+    assert_eq!(run("jvm_info_get_cmd", &[]).await, 403);
+    assert_eq!(world.outside().await, before);
+    assert_eq!(
+        [add("trade", "own", "t").await, trigger(&world.own).await, run("status_check_cmd", &[]).await],
+        [200; 3]
+    );
+    world.cluster.stop().await;
+}
