@@ -135,6 +135,32 @@ impl Connect {
     }
 }
 
+impl Connect {
+    /// A connection to one member at its advertised address, and the cluster as that member sees it.
+    ///
+    /// # Errors
+    /// If it does not respond, or the address leads to another JobTracker from here, as it can behind a tunnel.
+    pub(super) async fn member(&self, node: &pb::ClusterNode) -> Result<(Line, pb::StatusResponse), Failure> {
+        let address = &node.client_address;
+        // The scheme of the configured addresses applies to advertised ones as well.
+        let scheme = if self.addr.contains("https://") { "https://" } else { "" };
+        let line = Connect { addr: format!("{scheme}{address}"), ..self.clone() }.straight().await?;
+        let mut client = ClusterServiceClient::new(line.clone());
+        let status = tokio::time::timeout(self.patience.into(), client.status(pb::StatusRequest {})).await;
+        let status =
+            status.map_err(|_| anyhow::anyhow!("{address} did not respond within {}", self.patience))?;
+        let status = status.map_err(|status| ClientError::Refused(status.into()))?.into_inner();
+        if status.node_id != node.node_id {
+            let (name, cluster) = (&node.name, &status.cluster_id);
+            let problem = format!(
+                "from here, {address} leads to a JobTracker of cluster {cluster:?} that is not {name}"
+            );
+            return Err(anyhow::anyhow!(problem).into());
+        }
+        Ok((line, status))
+    }
+}
+
 async fn connect(
     dialer: &Dialer,
     address: &str,

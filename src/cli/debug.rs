@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use self::archive::Archive;
 use self::redact::redacted;
 use super::Global;
-use super::connect::{Connect, cluster, monitor, nodes};
+use super::connect::{cluster, monitor, nodes};
 use super::failure::{Failure, Outcome};
 use super::jobtracker::Settings;
 use super::json::shown;
@@ -163,9 +163,14 @@ async fn of_cluster(global: &Global, all: &mut Gathered) {
     all.add_json("cluster.json", Ok(about));
     for node in status.nodes {
         let name: String = node.name.chars().map(|c| if c.is_alphanumeric() { c } else { '-' }).collect();
-        let there = Connect { addr: node.client_address, ..global.connect.clone() };
+        let there = global
+            .connect
+            .member(&node)
+            .await
+            .map(|(line, _)| line)
+            .map_err(|failure| told(failure).to_string());
         for (path, file) in [("/metrics", "metrics.txt"), ("/readyz", "readyz.txt")] {
-            let told = async { fetch::get(&mut there.straight().await.map_err(told)?, path).await };
+            let told = async { fetch::get(&mut there.clone().map_err(anyhow::Error::msg)?, path).await };
             let told = told.await.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
             all.add(&format!("nodes/{name}/{file}"), told);
         }

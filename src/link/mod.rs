@@ -8,6 +8,7 @@
 mod access;
 mod backoff;
 mod channel;
+mod cluster_check;
 mod fail_store;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
@@ -35,6 +36,7 @@ use crate::domain::FieldError;
 use crate::tls::{Dialer, NotAsItMustBe};
 use crate::wire::{Fault, Reason, pb};
 use access::TokenProblem;
+use cluster_check::{ClusterCheck, Configured};
 use pb::leadership_service_client::LeadershipServiceClient;
 use roster::Roster;
 
@@ -147,6 +149,9 @@ struct Shared {
 #[derive(Debug)]
 struct State {
     roster: Roster,
+    clusters: ClusterCheck,
+    /// Advertised addresses that lead to another cluster; each is logged once.
+    foreign: BTreeSet<Address>,
     connections: BTreeMap<Address, (Line, Arc<Connection>)>,
     followed: BTreeSet<Address>,
     connections_made: u64,
@@ -168,6 +173,8 @@ impl Link {
         let closed = CancellationToken::new();
         let state = State {
             roster: Roster::new(way.addresses.clone()),
+            clusters: ClusterCheck::new(&way.addresses),
+            foreign: BTreeSet::new(),
             connections: BTreeMap::new(),
             followed: BTreeSet::new(),
             connections_made: 0,
@@ -346,7 +353,10 @@ impl Shared {
                 },
             };
             match told {
-                Ok(Some(told)) => self.heard(address, told, new.take()),
+                Ok(Some(told)) if self.is_own_cluster(address, &told) => {
+                    self.heard(address, told, new.take())
+                }
+                Ok(Some(_)) => return "it belongs to another cluster".into(),
                 Ok(None) => return "the jobtracker ended the subscription".into(),
                 Err(status) => return format!("the subscription broke: {status}"),
             }
@@ -374,6 +384,22 @@ impl Shared {
         Arc::new(Connection { number, doubted: Notify::new(), gone: CancellationToken::new() })
     }
 
+    /// Whether the sender of this message belongs to the cluster of a configured address.
+    fn is_own_cluster(&self, from: &Address, message: &pb::SubscribeResponse) -> bool {
+        let mut state = self.state.lock();
+        let configured = if state.roster.asked().is_some() { Configured::Up } else { Configured::Down };
+        let is_own = state.clusters.accept(from, message, configured);
+        if is_own {
+            state.foreign.remove(from);
+        } else if state.foreign.insert(from.clone()) {
+            tracing::warn!(
+                address = %from,
+                "ignoring an advertised address that does not lead to the configured cluster; check node.advertise_client"
+            );
+        }
+        is_own
+    }
+
     /// The first message shows that the JobTracker is up.
     fn heard(&self, from: &Address, told: pb::SubscribeResponse, new: Option<(Line, Arc<Connection>)>) {
         self.change(|state| {
@@ -381,6 +407,11 @@ impl Shared {
                 state.connections.insert(from.clone(), new);
                 state.roster.up(from);
                 self.refusal.send_replace(None);
+            }
+            if self.way.addresses.contains(from) {
+                for outdated in state.clusters.take_outdated() {
+                    state.close(&outdated);
+                }
             }
             state.roster.heard(from, told);
         });

@@ -180,12 +180,12 @@ mod tests {
         };
         let leadership =
             pb::subscribe_response::Leadership::Available(pb::Available { leader: Some(leader), term });
-        pb::SubscribeResponse { leadership: Some(leadership), jobtrackers: Vec::new() }
+        pb::SubscribeResponse { leadership: Some(leadership), ..Default::default() }
     }
 
     fn unavailable(term: u64) -> pb::SubscribeResponse {
         let leadership = pb::subscribe_response::Leadership::Unavailable(pb::Unavailable { term });
-        pb::SubscribeResponse { leadership: Some(leadership), jobtrackers: Vec::new() }
+        pb::SubscribeResponse { leadership: Some(leadership), ..Default::default() }
     }
 
     fn three_up() -> Roster {
@@ -249,7 +249,7 @@ mod tests {
             ..Default::default()
         };
         let jobtrackers = (1..100).map(tell).collect();
-        roster.heard(&address(1), pb::SubscribeResponse { leadership: None, jobtrackers });
+        roster.heard(&address(1), pb::SubscribeResponse { jobtrackers, ..Default::default() });
         assert_eq!(roster.addresses().count(), ADDRESSES_MAX);
         assert_eq!(roster.choose(5), None, "nobody is up");
     }

@@ -24,7 +24,7 @@ impl FakeLeadership {
         let leader = pb::JobTrackerAddress { client_address: leader.to_string(), ..Default::default() };
         let leadership =
             pb::subscribe_response::Leadership::Available(pb::Available { leader: Some(leader), term });
-        self.0.send_replace(pb::SubscribeResponse { leadership: Some(leadership), jobtrackers: Vec::new() });
+        self.0.send_replace(pb::SubscribeResponse { leadership: Some(leadership), ..Default::default() });
     }
 }
 

@@ -43,8 +43,11 @@ async fn feed(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResp
         let event = event(&tracker, &seen);
         if said.as_ref() != Some(&event) {
             said = Some(event.clone());
-            let response =
-                pb::SubscribeResponse { leadership: Some(event), jobtrackers: jobtrackers(&tracker) };
+            let response = pb::SubscribeResponse {
+                leadership: Some(event),
+                jobtrackers: jobtrackers(&tracker),
+                cluster_id: tracker.raft().identity().cluster().unwrap_or_default(),
+            };
             if sender.send(Ok(response)).await.is_err() {
                 return;
             }

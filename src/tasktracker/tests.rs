@@ -417,7 +417,7 @@ async fn the_hooks_hear_of_leaders() {
     let unavailable = pb::subscribe_response::Leadership::Unavailable(pb::Unavailable { term: 5 });
     node.leadership
         .0
-        .send_replace(pb::SubscribeResponse { leadership: Some(unavailable), jobtrackers: Vec::new() });
+        .send_replace(pb::SubscribeResponse { leadership: Some(unavailable), ..Default::default() });
     assert_eq!(leaders.recv().await.as_deref(), Some("nobody"));
 }
 

@@ -28,6 +28,7 @@ mod log_export;
 mod lts_commands;
 mod members;
 mod monitor;
+mod network;
 mod once;
 mod other_clients;
 mod polls;

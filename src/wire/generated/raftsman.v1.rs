@@ -6460,6 +6460,10 @@ pub struct SubscribeResponse {
     /// All JobTrackers that the asked one knows.
     #[prost(message, repeated, tag = "3")]
     pub jobtrackers: ::prost::alloc::vec::Vec<JobTrackerAddress>,
+    /// The cluster of the asked JobTracker. Empty before Init, and from older releases. A client that follows an advertised address
+    /// compares it with the id that a configured address reports.
+    #[prost(string, tag = "4")]
+    pub cluster_id: ::prost::alloc::string::String,
     /// What the asked JobTracker believes.
     #[prost(oneof = "subscribe_response::Leadership", tags = "1, 2")]
     pub leadership: ::core::option::Option<subscribe_response::Leadership>,
