@@ -166,7 +166,7 @@ async fn connect(
     address: &str,
     patience: Duration,
 ) -> Result<Channel, tonic::transport::Error> {
-    let connector = Connector { dialer: dialer.clone(), address: address.into() };
+    let connector = Connector { dialer: dialer.clone(), address: address.into(), within: patience };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
     endpoint
         .connect_timeout(patience)

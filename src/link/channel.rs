@@ -11,7 +11,7 @@ use super::{Address, Way};
 use crate::tls::Connector;
 use crate::wire::FRAME_BYTES;
 
-/// How long a connect may take.
+/// How long a connect may take, after the DNS lookup.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A ping is sent after so long without traffic: only for connections that nobody waits on, see [`super::Target`]. Every
 /// TaskTracker has one to each JobTracker, and a ping a second on each of them costs more than all their sessions.
@@ -30,9 +30,9 @@ pub type Line = InterceptedService<Channel, Bearer>;
 /// If the JobTracker does not accept a connection within a second, or there is no token where there should be one.
 pub(super) async fn connect(way: &Way, address: &Address) -> Result<Line, StdError> {
     let bearer = way.token.bearer()?;
-    let connector = Connector { dialer: way.dialer.clone(), address: address.as_str().into() };
+    let connector =
+        Connector { dialer: way.dialer.clone(), address: address.as_str().into(), within: CONNECT_TIMEOUT };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?
-        .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .keep_alive_while_idle(true)

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::codegen::{Service, http::Uri};
@@ -30,6 +31,11 @@ pub type Dialing = Pin<Box<dyn Future<Output = Result<Box<dyn Socket>, DialError
 /// Connects to `host:port`.
 pub trait Dial: fmt::Debug + Send + Sync + 'static {
     fn dial(&self, address: &str) -> Dialing;
+
+    /// Looks the host up ahead of a call whose deadline should not include DNS. The dial that follows reports a failure.
+    fn resolve(&self, _address: &str) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
 }
 
 /// Why there is no connection.
@@ -71,12 +77,19 @@ impl Dial for TlsDial {
     fn dial(&self, address: &str) -> Dialing {
         let (dialer, address) = (self.0.clone(), address.to_owned());
         Box::pin(async move {
-            match tokio::time::timeout(CONNECT_TIMEOUT, dialer.connect(&address)).await {
-                Ok(Ok(socket)) => Ok(Box::new(socket) as Box<dyn Socket>),
-                Ok(Err(error)) => Err(DialError::from_io(&address, &error)),
-                Err(_) => Err(DialError::Timeout { address, within: CONNECT_TIMEOUT }),
+            match dialer.connect(&address, CONNECT_TIMEOUT).await {
+                Ok(socket) => Ok(Box::new(socket) as Box<dyn Socket>),
+                Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                    Err(DialError::Timeout { address, within: CONNECT_TIMEOUT })
+                }
+                Err(error) => Err(DialError::from_io(&address, &error)),
             }
         })
+    }
+
+    fn resolve(&self, address: &str) -> BoxFuture<'static, ()> {
+        let (dialer, address) = (self.0.clone(), address.to_owned());
+        Box::pin(async move { drop(dialer.resolve(&address).await) })
     }
 }
 

@@ -13,7 +13,7 @@ use super::error::{Member, MembershipError};
 use super::identity::Stranger;
 use super::node::RaftNode;
 use super::pb;
-use super::peers::CallError;
+use super::peers::{CallError, Peers};
 use super::status::{NodeMetrics, Role, is_joint};
 use crate::domain::Millis;
 use crate::machine::level;
@@ -42,25 +42,7 @@ impl RaftNode {
         expected: Option<NodeId>,
         within: Duration,
     ) -> Result<Greeting, CallError> {
-        let peers = &self.shared.peers;
-        let request = pb::HandshakeRequest {
-            cluster_id: peers.identity.cluster().unwrap_or_default(),
-            node_id: self.id(),
-            node: Some(convert::node_out(&peers.identity.node)),
-            expected_id: expected.unwrap_or(0),
-            expected_address: address.to_owned(),
-        };
-        let to = expected.unwrap_or(0);
-        let mut client = peers.stranger(address);
-        let answer = peers.call(to, within, client.handshake(peers.request(to, request))).await?;
-        let node = answer.node.map(convert::node_in).unwrap_or_default();
-        Ok(Greeting {
-            member: Member { id: answer.node_id, node },
-            cluster: Some(answer.cluster_id).filter(|id| !id.is_empty()),
-            initialized: answer.initialized,
-            version: answer.version,
-            feature_level_max: answer.feature_level_max.max(level::FIRST),
-        })
+        greet(&self.shared.peers, address, expected, within).await
     }
 
     /// Makes a new cluster of these voters, this node among them. Call it on one node only, and only once; after a crash
@@ -188,6 +170,34 @@ impl RaftNode {
             tracing::warn!(%error, "stopping without having handed leadership over");
         }
     }
+}
+
+/// See [`RaftNode::greet`]. It uses a new connection, and `within` starts after the DNS lookup.
+pub(super) async fn greet(
+    peers: &Peers,
+    address: &str,
+    expected: Option<NodeId>,
+    within: Duration,
+) -> Result<Greeting, CallError> {
+    let request = pb::HandshakeRequest {
+        cluster_id: peers.identity.cluster().unwrap_or_default(),
+        node_id: peers.identity.id,
+        node: Some(convert::node_out(&peers.identity.node)),
+        expected_id: expected.unwrap_or(0),
+        expected_address: address.to_owned(),
+    };
+    let to = expected.unwrap_or(0);
+    peers.dialer().resolve(address).await;
+    let mut client = peers.stranger(address);
+    let answer = peers.call(to, within, client.handshake(peers.request(to, request))).await?;
+    let node = answer.node.map(convert::node_in).unwrap_or_default();
+    Ok(Greeting {
+        member: Member { id: answer.node_id, node },
+        cluster: Some(answer.cluster_id).filter(|id| !id.is_empty()),
+        initialized: answer.initialized,
+        version: answer.version,
+        feature_level_max: answer.feature_level_max.max(level::FIRST),
+    })
 }
 
 /// How long a change of voters may be half done before its end is taken care of.

@@ -75,9 +75,9 @@ pub(super) async fn connect(
     tracker: &JobTracker,
     client_addr: &str,
 ) -> Result<Channel, tonic::transport::Error> {
-    let connector = Connector { dialer: tracker.dialer().clone(), address: client_addr.into() };
+    let connector =
+        Connector { dialer: tracker.dialer().clone(), address: client_addr.into(), within: CONNECT_WITHIN };
     Endpoint::from_shared(format!("http://{client_addr}"))?
-        .connect_timeout(CONNECT_WITHIN)
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .keep_alive_while_idle(true)

@@ -1,10 +1,11 @@
 //! How a connection to a JobTracker is made: TCP, and TLS on it as the mode says.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
@@ -16,6 +17,7 @@ use tokio_util::either::Either;
 use tonic::codegen::{Service, http::Uri};
 
 use super::files::Made;
+use super::resolver::Resolver;
 use super::why::{is_no_tls, why};
 use super::{Files, Mode, TlsError, Trust, provider, roots};
 
@@ -39,12 +41,13 @@ struct How {
     falls_back: bool,
     /// What is said on the connection must not be overheard.
     secret: bool,
+    resolver: Resolver,
 }
 
 impl Dialer {
     #[cfg(any(test, feature = "node"))]
     pub(crate) fn plain() -> Dialer {
-        Dialer(Arc::new(How { tls: None, falls_back: true, secret: false }))
+        Dialer(Arc::new(How { tls: None, falls_back: true, secret: false, resolver: Resolver::system() }))
     }
 
     /// Whoever says something `secret` says it beyond this machine in TLS only.
@@ -56,13 +59,36 @@ impl Dialer {
             Mode::Off | Mode::Allow => None,
             Mode::Prefer | Mode::Require => Some(Made::of(files.clone(), config)?),
         };
-        Ok(Dialer(Arc::new(How { tls, falls_back: mode != Mode::Require, secret })))
+        Ok(Dialer(Arc::new(How {
+            tls,
+            falls_back: mode != Mode::Require,
+            secret,
+            resolver: Resolver::system(),
+        })))
     }
 
+    /// Looks the host up, so that a connection that follows does not wait for DNS.
+    ///
+    /// # Errors
+    /// If the lookup fails or times out.
+    pub(crate) async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
+        self.0.resolver.resolve(address).await
+    }
+
+    /// `within` limits the TCP and TLS handshakes. The DNS lookup before them has its own timeout.
+    ///
     /// # Errors
     /// If there is no connection, or none that is as it must be; the text says why.
-    pub(crate) async fn connect(&self, address: &str) -> io::Result<Outgoing> {
-        let tcp = open(address).await?;
+    pub(crate) async fn connect(&self, address: &str, within: Duration) -> io::Result<Outgoing> {
+        let resolved = self.resolve(address).await?;
+        tokio::time::timeout(within, self.handshake(address, &resolved)).await.unwrap_or_else(|_| {
+            let problem = format!("{address} did not accept a connection within {within:?}");
+            Err(io::Error::new(io::ErrorKind::TimedOut, problem))
+        })
+    }
+
+    async fn handshake(&self, address: &str, resolved: &[SocketAddr]) -> io::Result<Outgoing> {
+        let tcp = open(resolved).await?;
         let Some(tls) = &self.0.tls else { return self.plain_text(address, tcp) };
         let name = ServerName::try_from(host(address).to_owned()).map_err(|_| {
             io::Error::other(format!("{address:?} has no name that a certificate could be for"))
@@ -71,7 +97,7 @@ impl Dialer {
             Ok(secure) => Ok(Either::Right(Box::new(secure))),
             // Who hangs up without a word may be a JobTracker that stops; that says nothing about TLS.
             Err(error) if self.0.falls_back && is_no_tls(&error) => {
-                self.plain_text(address, open(address).await?)
+                self.plain_text(address, open(resolved).await?)
             }
             Err(error) => {
                 let why = why(&error);
@@ -105,8 +131,8 @@ pub(super) fn host(address: &str) -> &str {
     host.trim_end_matches('.')
 }
 
-async fn open(address: &str) -> io::Result<TcpStream> {
-    let tcp = TcpStream::connect(address).await?;
+async fn open(resolved: &[SocketAddr]) -> io::Result<TcpStream> {
+    let tcp = TcpStream::connect(resolved).await?;
     tcp.set_nodelay(true)?;
     Ok(tcp)
 }
@@ -131,6 +157,8 @@ fn config(files: &Files) -> Result<ClientConfig, TlsError> {
 pub(crate) struct Connector {
     pub(crate) dialer: Dialer,
     pub(crate) address: Arc<str>,
+    /// See [`Dialer::connect`]. tonic's own connect timeout would include the DNS lookup.
+    pub(crate) within: Duration,
 }
 
 impl Service<Uri> for Connector {
@@ -143,14 +171,29 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let Connector { dialer, address } = self.clone();
-        Box::pin(async move { dialer.connect(&address).await.map(TokioIo::new) })
+        let Connector { dialer, address, within } = self.clone();
+        Box::pin(async move { dialer.connect(&address, within).await.map(TokioIo::new) })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_slow_lookup_does_not_count_against_the_connect_timeout() {
+        const WITHIN: Duration = Duration::from_secs(1);
+        let resolver = Resolver::with(|address| {
+            let found = address.replace("slow.test", "127.0.0.1").parse().unwrap();
+            tokio::time::sleep(WITHIN + WITHIN / 5).map(move |()| Ok(vec![found])).boxed()
+        });
+        let dialer = Dialer(Arc::new(How { tls: None, falls_back: true, secret: false, resolver }));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("slow.test:{}", listener.local_addr().unwrap().port());
+        dialer.connect(&address, WITHIN).await.expect("it connects after the lookup");
+    }
 
     #[test]
     fn a_token_goes_beyond_this_machine_in_tls_alone() {

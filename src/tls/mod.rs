@@ -12,6 +12,7 @@ mod expiry;
 mod files;
 mod names;
 mod port;
+mod resolver;
 #[cfg(test)]
 pub(crate) mod tests;
 mod trust;

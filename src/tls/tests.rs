@@ -1,6 +1,7 @@
 //! Both sides of a connection, with certificates of an authority that each test makes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -65,7 +66,8 @@ async fn greet(port: Port, dialer: Dialer) -> Result<bool, String> {
         }
     });
     let asked = async {
-        let mut outgoing = dialer.connect(&address).await.map_err(|error| error.to_string())?;
+        let mut outgoing =
+            dialer.connect(&address, Duration::from_secs(60)).await.map_err(|error| error.to_string())?;
         let problem = |error: std::io::Error| error.to_string();
         outgoing.write_all(b"hello").await.map_err(problem)?;
         outgoing.flush().await.map_err(problem)?;
