@@ -1,5 +1,7 @@
 //! `raftsman doctor`: what is wrong with a cluster, or with the data of a stopped JobTracker, and what to do about it.
 
+mod connections;
+
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -7,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::Global;
-use super::connect::{Connect, cluster, nodes};
+use super::connect::{cluster, nodes};
 use super::failure::{Failure, Outcome};
 use super::fetch;
 use super::output::{Column, Row, Shape, column};
@@ -31,7 +33,8 @@ const DAMAGED: &str = "this node must not start on it: replace the node, `raftsm
 /// Check a running cluster, or the data of a stopped JobTracker, and say what to do
 ///
 /// It looks for a leader, silent and late JobTrackers, full disks, wrong clocks, certificates near
-/// their end, expiring tokens, mixed releases, node groups without TaskTrackers, and raised alarms. With --data-dir
+/// their end, expiring tokens, mixed releases, node groups without TaskTrackers, and raised alarms.
+/// It checks each direction between JobTrackers and shows the round trips. With --data-dir
 /// it reads all of a stopped node's data: its log must have no hole, its tables no contradiction.
 /// Exits 8 if anything is wrong.
 ///
@@ -103,10 +106,13 @@ async fn running(global: &Global) -> Result<Vec<Finding>, Failure> {
     let ask = async |via, request| cluster(via).status(request).await;
     let status = client.read(pb::StatusRequest {}, ask).await?;
     let mut findings = of_cluster(&status);
+    let mut views = Vec::new();
     for node in status.nodes.iter().filter(|node| node.health() == pb::NodeHealth::Up) {
-        let there = Connect { addr: node.client_address.clone(), ..global.connect.clone() };
-        let metrics =
-            async { fetch::get(&mut there.straight().await?, "/metrics").await.map_err(Failure::from) };
+        let metrics = async {
+            let (mut line, view) = global.connect.member(node).await?;
+            views.push(view);
+            fetch::get(&mut line, "/metrics").await.map_err(Failure::from)
+        };
         findings.extend(match metrics.await {
             Ok(metrics) => of_node(&node.name, &String::from_utf8_lossy(&metrics)),
             Err(error) => vec![Finding::wrong(
@@ -117,6 +123,7 @@ async fn running(global: &Global) -> Result<Vec<Finding>, Failure> {
             )],
         });
     }
+    findings.extend(connections::findings(&views));
     if status.leader_id.is_empty() {
         return Ok(findings);
     }
@@ -291,7 +298,7 @@ fn of_stopped(found: &Stopped) -> Vec<Finding> {
 mod tests {
     use super::*;
 
-    fn shown(findings: &[Finding]) -> String {
+    pub(super) fn shown(findings: &[Finding]) -> String {
         let line = |finding: &Finding| row(finding).cells[..4].join(" | ");
         findings.iter().map(line).collect::<Vec<_>>().join("\n")
     }

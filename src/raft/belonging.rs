@@ -81,7 +81,11 @@ pub(super) async fn keep_in_touch(
         let others = others(&metrics.membership_config, peers.identity.id);
         let asked = others.iter().map(|(id, node)| async {
             // Whoever does not answer is not heard, which is all that this is for.
+            let sent = peers.own.monotonic();
             let standing = ask_standing(&peers, *id, &node.peer_addr, KEEP_IN_TOUCH).await;
+            if standing.is_ok() {
+                peers.round_trips.lock().record(*id, peers.own.monotonic().saturating_duration_since(sent));
+            }
             if standing.is_ok_and(|standing| leaves_out(&standing, metrics.current_term)) {
                 belonging.left_out(leader_calls);
             }

@@ -95,12 +95,25 @@ impl RaftConfig {
         if broken.is_empty() { Ok(()) } else { Err(broken) }
     }
 
+    /// The longest round trip between members at which replication is reliable with these timers.
+    pub fn round_trip_max(&self) -> Millis {
+        Millis::new(self.heartbeat_deadline().get().saturating_mul(3) / 4)
+    }
+
+    /// How long a follower may take to acknowledge a heartbeat. Heartbeats to one follower are sent one at a time, so this must
+    /// stay below the election timeout. openraft also checks its timers five times per deadline.
+    fn heartbeat_deadline(&self) -> Millis {
+        Millis::new(self.election_timeout_min.get().saturating_mul(3) / 5)
+    }
+
     /// The same in openraft's words; `check` is stricter than what openraft asks.
     pub(super) fn to_openraft(&self, cluster_name: &str) -> Result<Arc<openraft::Config>, Vec<FieldError>> {
         self.check()?;
         let config = openraft::Config {
             cluster_name: cluster_name.to_owned(),
-            heartbeat_interval: self.heartbeat.get(),
+            // Only a deadline here: the `heartbeat` module sends the heartbeats.
+            heartbeat_interval: self.heartbeat_deadline().get(),
+            enable_heartbeat: false,
             election_timeout_min: self.election_timeout_min.get(),
             election_timeout_max: self.election_timeout_max.get(),
             // openraft's default of 200 ms would never install one of some size.
@@ -139,7 +152,7 @@ mod tests {
     #[test]
     fn the_defaults_hold_together() {
         let config = RaftConfig::default().to_openraft("test").expect("the defaults are right");
-        assert_eq!((config.heartbeat_interval, config.election_timeout_min), (100, 500));
+        assert_eq!((config.heartbeat_interval, config.election_timeout_min), (300, 500));
         assert_eq!(config.enable_leader_restore, Some(false));
         assert_eq!(config.enable_pre_vote, Some(true));
     }

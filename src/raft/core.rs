@@ -69,6 +69,7 @@ pub(super) trait Core: Send + Sync + 'static {
     fn add_learner(&self, id: NodeId, node: Node) -> BoxFuture<'_, Result<(), WriteError>>;
     fn change_membership(&self, change: Change) -> BoxFuture<'_, Result<(), WriteError>>;
     fn trigger_transfer(&self, to: NodeId) -> BoxFuture<'_, Result<(), Stopped>>;
+    fn trigger_heartbeat(&self) -> BoxFuture<'_, Result<(), Stopped>>;
     fn trigger_snapshot(&self) -> BoxFuture<'_, Result<(), Stopped>>;
     fn purge_log(&self, upto: u64) -> BoxFuture<'_, Result<(), Stopped>>;
     fn shutdown(&self) -> BoxFuture<'_, ()>;
@@ -183,6 +184,10 @@ where
 
     fn trigger_transfer(&self, to: NodeId) -> BoxFuture<'_, Result<(), Stopped>> {
         async move { self.raft.trigger().transfer_leader(to).await }.boxed()
+    }
+
+    fn trigger_heartbeat(&self) -> BoxFuture<'_, Result<(), Stopped>> {
+        async { self.raft.trigger().heartbeat().await }.boxed()
     }
 
     fn trigger_snapshot(&self) -> BoxFuture<'_, Result<(), Stopped>> {

@@ -20,6 +20,7 @@ mod forward;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
 mod hand_over;
+mod heartbeat;
 mod identity;
 mod leadership;
 mod membership;
@@ -28,6 +29,7 @@ mod network;
 mod node;
 mod peers;
 mod read_index;
+mod round_trips;
 pub mod server;
 mod snapshot;
 mod status;

@@ -121,7 +121,7 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let mut client = self.peers.client(self.target, &self.address, self.lane);
         let call = client.append(self.peers.request(self.target, convert::append_out(&request)));
-        let answered = self.peers.call(self.target, option.soft_ttl(), call).await;
+        let answered = self.peers.call(self.target, option.hard_ttl(), call).await;
         let response = answered.map_err(|error| self.failed(error, RPCTypes::AppendEntries))?;
         convert::append_result_in(response).map_err(|malformed| self.malformed(&malformed))
     }
@@ -135,7 +135,7 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         match self.lane {
-            Lane::Append => self.pipelined(input, option.soft_ttl()).boxed(),
+            Lane::Append => self.pipelined(input, option.hard_ttl()).boxed(),
             Lane::Urgent | Lane::Snapshot | Lane::Forward | Lane::Watch => {
                 stream_append_sequential(self, input, option)
             }

@@ -29,6 +29,7 @@ use super::dial::Dial;
 use super::error::{ForwardError, Member, NotApplied, ProposeError, ReadError, StartError};
 use super::forward::{self, Forwarded};
 use super::hand_over::Survivor;
+use super::heartbeat;
 use super::identity::PeerIdentity;
 use super::leadership::{self, Leader, Leadership};
 use super::membership;
@@ -148,6 +149,8 @@ impl RaftNode {
         let (shown, leadership) = watch::channel(Leadership::unknown(started));
         let (reads, askers) = ReadIndexes::channel();
         tasks.spawn(leadership::follow(core.clone(), peers.clone(), shown, stop.clone()));
+        let (me, interval) = (peers.identity.id, config.heartbeat.into());
+        tasks.spawn(heartbeat::send(core.clone(), me, interval, leadership.clone(), stop.clone()));
         tasks.spawn(read_index::confirm(core.clone(), askers, stop.clone()));
         let belonging = Arc::new(Belonging::default());
         tasks.spawn(keep_in_touch(core.clone(), peers.clone(), belonging.clone(), stop.clone()));
@@ -325,13 +328,19 @@ impl RaftNode {
         self.shared.peers.skews()
     }
 
+    /// The network round trip to another voter, once it has been measured.
+    pub fn round_trip(&self, voter: NodeId) -> Option<Duration> {
+        self.shared.peers.round_trips.lock().to(voter)
+    }
+
     /// How another member stands.
     ///
     /// # Errors
     /// If it does not answer.
     pub async fn peer_status(&self, member: &Member, within: Duration) -> Result<PeerStatus, CallError> {
         let peers = &self.shared.peers;
-        let mut client = peers.client(member.id, &member.node.peer_addr, Lane::Forward);
+        // This connection is kept open, so the deadline does not have to cover DNS and handshakes.
+        let mut client = peers.client(member.id, &member.node.peer_addr, Lane::Urgent);
         let call = client.peer_status(peers.request(member.id, pb::PeerStatusRequest {}));
         peers.call(member.id, within, call).await.map(PeerStatus::from)
     }

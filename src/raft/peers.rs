@@ -20,6 +20,7 @@ use super::dial::{Connector, Dial, DialError};
 use super::identity::PeerIdentity;
 use super::pb;
 use super::pb::peer_service_client::PeerServiceClient;
+use super::round_trips::RoundTrips;
 use crate::domain::{Clock, Timestamp};
 use crate::store::NodeId;
 use crate::tls;
@@ -111,6 +112,7 @@ pub(super) struct Peers {
     pub(super) clock: MajorityClock,
     /// This machine's own clocks.
     pub(super) own: Arc<dyn Clock>,
+    pub(super) round_trips: Mutex<RoundTrips>,
     dial: Arc<dyn Dial>,
     known: Mutex<Known>,
 }
@@ -125,7 +127,7 @@ struct Known {
 impl Peers {
     pub(super) fn new(identity: Arc<PeerIdentity>, own: Arc<dyn Clock>, dial: Arc<dyn Dial>) -> Arc<Peers> {
         let clock = MajorityClock::new(identity.id);
-        Arc::new(Peers { identity, clock, own, dial, known: Mutex::default() })
+        Arc::new(Peers { identity, clock, own, round_trips: Mutex::default(), dial, known: Mutex::default() })
     }
 
     pub(super) fn wall_ms(&self) -> u64 {
@@ -203,6 +205,7 @@ impl Peers {
 
     /// Where all members are; connections to others are forgotten.
     pub(super) fn set_members(&self, addresses: BTreeMap<NodeId, String>) {
+        self.round_trips.lock().retain(|id| addresses.contains_key(id));
         let mut known = self.known.lock();
         known.channels.retain(|(id, _), _| addresses.contains_key(id));
         known.addresses = addresses;

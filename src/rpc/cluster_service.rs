@@ -61,6 +61,7 @@ impl ClusterService for Cluster {
             nodes: nodes.into_iter().map(lag).collect(),
             time: Some(timestamp(self.0.now())),
             feature_level: self.0.look(Machine::feature_level),
+            round_trip_max: Some(duration(self.0.options().raft.round_trip_max())),
         }))
     }
 
@@ -260,7 +261,10 @@ impl Cluster {
                 feature_level_max: level::NEWEST,
                 ..base
             },
-            Ok(Some(status)) => answered(base, &status, learner),
+            Ok(Some(status)) => pb::ClusterNode {
+                round_trip: self.0.raft().round_trip(member.id).map(|time| duration(Millis::from(time))),
+                ..answered(base, &status, learner)
+            },
             Err(error) => pb::ClusterNode {
                 role: if learner { pb::NodeRole::Learner } else { pb::NodeRole::Follower }.into(),
                 health: pb::NodeHealth::Down.into(),

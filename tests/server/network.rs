@@ -1,9 +1,16 @@
 //! Clusters whose network is not a plain LAN: tunnels, distant peers and members that stop.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use raftsman::client::JobClient;
 use raftsman::wire::pb;
+use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
 
 use crate::cluster::Cluster;
 use crate::sdk::Double;
@@ -30,4 +37,79 @@ async fn a_client_ignores_an_advertised_address_that_leads_to_another_cluster() 
     assert_eq!((job_count(&remote).await, job_count(&other).await), (JOBS, 0));
     remote.stop().await;
     other.stop().await;
+}
+
+const ROUND_TRIP: Duration = Duration::from_millis(150);
+
+/// Forwards connections to `target`, and adds [`ROUND_TRIP`] to each exchange.
+async fn distant_proxy(listener: TcpListener, target: SocketAddr) {
+    while let Ok((near, _)) = listener.accept().await {
+        let Ok(far) = TcpStream::connect(target).await else { continue };
+        for socket in [&near, &far] {
+            socket.set_nodelay(true).expect("the socket is open");
+        }
+        let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
+        tokio::spawn(delay(near_in, far_out));
+        tokio::spawn(delay(far_in, near_out));
+    }
+}
+
+async fn delay(mut source: OwnedReadHalf, mut sink: OwnedWriteHalf) {
+    let (sender, mut chunks) = mpsc::channel::<(Instant, Vec<u8>)>(1_024);
+    tokio::spawn(async move {
+        while let Some((due, chunk)) = chunks.recv().await {
+            tokio::time::sleep_until(due).await;
+            if sink.write_all(&chunk).await.is_err() {
+                return;
+            }
+        }
+    });
+    let mut buffer = vec![0; 1 << 16];
+    while let Ok(read @ 1..) = source.read(&mut buffer).await {
+        if sender.send((Instant::now() + ROUND_TRIP / 2, buffer[..read].to_vec())).await.is_err() {
+            return;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_default_timers_work_between_distant_peers() {
+    let mut proxies = Vec::new();
+    for _ in 0..3 {
+        proxies.push(TcpListener::bind("127.0.0.1:0").await.expect("a free port"));
+    }
+    let addresses: Vec<String> =
+        proxies.iter().map(|proxy| proxy.local_addr().expect("it is bound").to_string()).collect();
+    let cluster = Cluster::unmade_with(3, |n, mut options| {
+        options.advertise_peer = Some(addresses[n].clone());
+        options
+    })
+    .await;
+    for (proxy, node) in proxies.into_iter().zip(&cluster.nodes) {
+        tokio::spawn(distant_proxy(proxy, node.peer_addr()));
+    }
+    let mut admin = ClusterServiceClient::new(cluster.channel(0).await);
+    admin.init(pb::InitRequest { addresses, ..Default::default() }).await.expect("the cluster is made");
+
+    let client = JobClient::builder().addresses(cluster.nodes[0].client_addr().to_string());
+    let client = client.node_group("trade").patience(TIMEOUT).connect().await.expect("it connects");
+    client.submit(Double { number: 1 }).await.expect("the job is committed");
+    // A linearizable read succeeds only if a majority acknowledges a heartbeat in time.
+    let read = async {
+        while cluster.nodes[0].raft().linearize(TIMEOUT).await.is_err() {
+            tokio::task::yield_now().await
+        }
+    };
+    timeout(TIMEOUT, read).await.expect("heartbeats are acknowledged");
+
+    let measured = async {
+        loop {
+            let status = admin.status(pb::StatusRequest {}).await.expect("it responds").into_inner();
+            if let Some(round_trip) = status.nodes.iter().find_map(|node| node.round_trip) {
+                return Duration::try_from(round_trip).expect("it is positive");
+            }
+        }
+    };
+    assert!(timeout(TIMEOUT, measured).await.expect("a round trip is reported") >= ROUND_TRIP);
+    cluster.stop().await;
 }

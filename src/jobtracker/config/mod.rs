@@ -142,7 +142,8 @@ settings! {
     [raft] RaftSettings {
         /// How often an idle leader says that it leads.
         heartbeat: Millis = Millis::new(100),
-        /// A follower that hears nothing for a random time between this and the next wants to lead.
+        /// A follower that hears nothing for a random time between this and the next wants to lead. Round trips between
+        /// JobTrackers may take up to 45 % of it.
         election_timeout_min: Millis = Millis::new(500),
         /// See above; it is the leader's lease as well.
         election_timeout_max: Millis = Millis::new(1_000),

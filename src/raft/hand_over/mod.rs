@@ -77,6 +77,11 @@ impl Survivor {
         self.peers.identity.id
     }
 
+    /// Distant survivors need longer than the configured step to reach each other, and would otherwise split the vote.
+    fn step(&self) -> Duration {
+        self.step.max(2 * self.peers.round_trips.lock().longest())
+    }
+
     /// Watches one leader until it is gone, and takes over. Dropped as soon as another one leads.
     async fn outlive(&self, leader: &Leader) {
         let (mut start, mut looks) = (None, 0);
@@ -141,7 +146,7 @@ impl Survivor {
                 }
             }
             // If it works, another leads, and this is dropped.
-            tokio::time::sleep(time_to_be_elected(self.step, tries)).await;
+            tokio::time::sleep(time_to_be_elected(self.step(), tries)).await;
         }
     }
 
@@ -154,7 +159,7 @@ impl Survivor {
         loop {
             let Some(mine) = self.my_standing().await else { return false };
             let others = self.ask_the_others(gone.id).await;
-            match decide(gone.term, &mine, &others, self.step) {
+            match decide(gone.term, &mine, &others, self.step()) {
                 Decision::Leave => return false,
                 Decision::TryAfter(delay) if self.peers.own.monotonic() - began >= delay => return true,
                 Decision::TryAfter(_) => tokio::time::sleep(ASK_AGAIN_AFTER).await,
@@ -175,7 +180,7 @@ impl Survivor {
         let others = membership.voter_ids().filter(|id| *id != self.me() && *id != gone);
         let asked = others.filter_map(|id| Some((id, membership.get_node(&id)?.peer_addr.clone())));
         let answers =
-            join_all(asked.map(|(id, address)| standing_of(&self.peers, id, address, self.step))).await;
+            join_all(asked.map(|(id, address)| standing_of(&self.peers, id, address, self.step()))).await;
         answers.into_iter().flatten().collect()
     }
 

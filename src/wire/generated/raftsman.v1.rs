@@ -6846,6 +6846,9 @@ pub struct StatusResponse {
     /// What of the releases is switched on; FinishUpgrade raises it. 0 is a release before there were levels, which have 1.
     #[prost(uint32, tag = "7")]
     pub feature_level: u32,
+    /// The longest round trip between members that the timers of the answering JobTracker allow.
+    #[prost(message, optional, tag = "8")]
+    pub round_trip_max: ::core::option::Option<::prost_types::Duration>,
 }
 /// One JobTracker.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6889,6 +6892,9 @@ pub struct ClusterNode {
     /// Of its binary.
     #[prost(string, tag = "13")]
     pub version: ::prost::alloc::string::String,
+    /// The network round trip from the answering JobTracker to this voter; absent until it has been measured.
+    #[prost(message, optional, tag = "20")]
+    pub round_trip: ::core::option::Option<::prost_types::Duration>,
     /// Since its start.
     #[prost(message, optional, tag = "14")]
     pub uptime: ::core::option::Option<::prost_types::Duration>,

@@ -1,0 +1,35 @@
+//! Sends the leader's heartbeats.
+//!
+//! openraft uses its heartbeat interval as the deadline of each heartbeat too, which rules out peers further away than one
+//! interval. So openraft's interval is set to the deadline, its own timer is off, and this task keeps the configured pace.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::core::Core;
+use super::leadership::Leadership;
+use crate::store::NodeId;
+
+/// Triggers a heartbeat once per `interval` while node `me` leads, until consensus stops.
+pub(super) async fn send(
+    core: Arc<dyn Core>,
+    me: NodeId,
+    interval: Duration,
+    mut leadership: watch::Receiver<Leadership>,
+    stop: CancellationToken,
+) {
+    let leads = |seen: &Leadership| seen.leader.as_ref().is_some_and(|leader| leader.id == me);
+    let sending = async {
+        loop {
+            let is_running = leadership.wait_for(leads).await.is_ok();
+            if !is_running || core.trigger_heartbeat().await.is_err() {
+                return;
+            }
+            tokio::time::sleep(interval).await;
+        }
+    };
+    stop.run_until_cancelled(sending).await;
+}
