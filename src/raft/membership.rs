@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::stream::{FuturesOrdered, StreamExt as _};
 use openraft::{ChangeMembers, ServerState};
 use tokio_util::sync::CancellationToken;
 
 use super::convert;
 use super::core::Core;
 use super::error::{Member, MembershipError};
+use super::hand_over::ask_standing;
 use super::identity::Stranger;
 use super::node::RaftNode;
 use super::pb;
@@ -157,15 +160,39 @@ impl RaftNode {
 
     /// The other voter that is furthest and answers, if this node leads.
     pub fn best_successor(&self) -> Option<NodeId> {
-        best_successor(&self.metrics(), self.shared.config.election_timeout_min)
+        successors(&self.metrics(), self.shared.config.election_timeout_min).first().copied()
+    }
+
+    /// The best successor that confirms that it is running. Heartbeats alone miss a node that stopped a moment ago.
+    pub async fn live_successor(&self) -> Option<NodeId> {
+        let candidates = successors(&self.metrics(), self.shared.config.election_timeout_min);
+        let check = |id| async move { self.can_take_over(id).await.then_some(id) };
+        let mut checks: FuturesOrdered<_> = candidates.into_iter().map(check).collect();
+        while let Some(checked) = checks.next().await {
+            if checked.is_some() {
+                return checked;
+            }
+        }
+        None
+    }
+
+    /// Whether a member responds now, and is neither shutting down nor awaiting repair.
+    pub async fn can_take_over(&self, member: NodeId) -> bool {
+        let (peers, within) = (&self.shared.peers, self.shared.config.election_timeout_min.into());
+        let address = peers.address(member, "");
+        member == self.id()
+            || ask_standing(peers, member, &address, within)
+                .await
+                .is_ok_and(|standing| !standing.declines_leadership)
     }
 
     /// Before a shutdown: to the best successor. Without one the others will find out.
     pub async fn give_up_leadership(&self) {
+        self.shared.is_stopping.store(true, Ordering::Relaxed);
         if self.metrics().role != Role::Leader {
             return;
         }
-        let Some(to) = self.best_successor() else { return };
+        let Some(to) = self.live_successor().await else { return };
         if let Err(error) = self.transfer_leader(to).await {
             tracing::warn!(%error, "stopping without having handed leadership over");
         }
@@ -233,13 +260,14 @@ pub(super) async fn end_changes(core: Arc<dyn Core>, stop: CancellationToken) {
     }
 }
 
-/// Pure. Among equals the lowest id.
-fn best_successor(metrics: &NodeMetrics, silent_after: Millis) -> Option<NodeId> {
+/// The other voters that responded recently: the longest log first, and among equals the lowest id. Pure.
+fn successors(metrics: &NodeMetrics, silent_after: Millis) -> Vec<NodeId> {
     let answers =
         |id: &NodeId| metrics.silence.get(id).is_some_and(|silence| *silence < Duration::from(silent_after));
     let others = metrics.voters.iter().map(|voter| voter.id).filter(|id| *id != metrics.id);
-    let live = others.filter(answers);
-    live.max_by_key(|id| (metrics.matched.get(id).copied(), std::cmp::Reverse(*id)))
+    let mut live: Vec<NodeId> = others.filter(answers).collect();
+    live.sort_by_key(|id| (std::cmp::Reverse(metrics.matched.get(id).copied()), *id));
+    live
 }
 
 #[cfg(test)]
@@ -270,9 +298,9 @@ mod tests {
     #[test]
     fn the_successor_is_the_furthest_voter_that_answers() {
         let limit = Millis::new(500);
-        assert_eq!(best_successor(&metrics([(2, 9), (3, 9)], [(2, 1), (3, 1)]), limit), Some(2));
-        assert_eq!(best_successor(&metrics([(2, 8), (3, 9)], [(2, 1), (3, 1)]), limit), Some(3));
-        assert_eq!(best_successor(&metrics([(2, 8), (3, 9)], [(2, 1), (3, 800)]), limit), Some(2));
-        assert_eq!(best_successor(&metrics([(2, 8), (3, 9)], [(2, 900), (3, 800)]), limit), None);
+        assert_eq!(successors(&metrics([(2, 9), (3, 9)], [(2, 1), (3, 1)]), limit), [2, 3]);
+        assert_eq!(successors(&metrics([(2, 8), (3, 9)], [(2, 1), (3, 1)]), limit), [3, 2]);
+        assert_eq!(successors(&metrics([(2, 8), (3, 9)], [(2, 1), (3, 800)]), limit), [2]);
+        assert_eq!(successors(&metrics([(2, 8), (3, 9)], [(2, 900), (3, 800)]), limit), [0_u64; 0]);
     }
 }

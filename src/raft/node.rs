@@ -8,6 +8,7 @@
 use std::future::Future;
 use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Once};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -76,6 +77,8 @@ pub(super) struct Shared {
     pub(super) started: Instant,
     /// Tells this start from all others.
     pub(super) start: u64,
+    /// A shutdown has begun; consensus continues while calls drain.
+    pub(super) is_stopping: AtomicBool,
     /// Consensus stops, or has stopped.
     pub(super) stop: CancellationToken,
     tasks: TaskTracker,
@@ -175,6 +178,7 @@ impl RaftNode {
                 lost_entries: Once::new(),
                 started,
                 start,
+                is_stopping: AtomicBool::new(false),
                 stop,
                 tasks,
             }),

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::Stream;
@@ -303,7 +304,15 @@ impl PeerService for PeerPort {
         let (vote, last_log) = self.shared().core.vote_and_last_log().await.map_err(stopped)?;
         let (vote, last_log) = (Some(convert::ballot(&vote)), convert::optional_out(last_log.as_ref()));
         let leads_without_you = self.shared().leads_without(from);
-        Ok(Response::new(pb::StandingResponse { wall_ms: self.wall_ms(), vote, last_log, leads_without_you }))
+        let declines_leadership =
+            self.shared().is_stopping.load(Ordering::Relaxed) || self.node.awaits_repair().is_some();
+        Ok(Response::new(pb::StandingResponse {
+            wall_ms: self.wall_ms(),
+            vote,
+            last_log,
+            leads_without_you,
+            declines_leadership,
+        }))
     }
 
     type WatchStream = BoxStream<'static, Result<pb::WatchResponse, Status>>;

@@ -292,7 +292,9 @@ impl Cluster {
     }
 
     async fn best_successor(&self) -> Result<NodeId, Status> {
-        soon(|| self.0.raft().best_successor()).await.ok_or_else(|| {
+        // A new leader first needs responses to its heartbeats.
+        soon(|| self.0.raft().best_successor()).await;
+        self.0.raft().live_successor().await.ok_or_else(|| {
             Fault::not_applied(Reason::NodeNotFound, "no other voter answers that could take over").into()
         })
     }
@@ -300,7 +302,8 @@ impl Cluster {
     /// A leader that waits for a successor takes nothing more, so it must not wait for one that is gone.
     async fn find_live(&self, wanted: &str) -> Result<NodeId, Status> {
         let node = self.find(wanted)?;
-        soon(|| answers(&self.0.raft().metrics(), node).then_some(node)).await.ok_or_else(|| {
+        let replicates = soon(|| answers(&self.0.raft().metrics(), node).then_some(())).await.is_some();
+        (replicates && self.0.raft().can_take_over(node).await).then_some(node).ok_or_else(|| {
             let text = format!("{wanted} does not answer, so it cannot take over");
             Fault::not_applied(Reason::NodeNotFound, text).into()
         })

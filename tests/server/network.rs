@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use raftsman::client::JobClient;
+use raftsman::domain::Millis;
 use raftsman::wire::pb;
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -111,5 +112,40 @@ async fn the_default_timers_work_between_distant_peers() {
         }
     };
     assert!(timeout(TIMEOUT, measured).await.expect("a round trip is reported") >= ROUND_TRIP);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_is_not_transferred_to_a_follower_that_is_stopping() {
+    // With long timers, the follower's last heartbeat still counts as recent however busy the machine is.
+    let cluster = Cluster::with(3, |options| {
+        options.raft.election_timeout_min = Millis::from_secs(2);
+        options.raft.election_timeout_max = Millis::from_secs(3);
+    })
+    .await;
+    let leader = cluster.leader().await;
+    let raft = cluster.nodes[leader].raft();
+    let mut followers: Vec<_> = cluster.nodes.iter().filter(|node| node.raft().id() != raft.id()).collect();
+    followers.sort_by_key(|node| node.raft().id());
+    let (stopping, live) = (followers[0], followers[1]);
+    let preferred = async {
+        while raft.best_successor() != Some(stopping.raft().id())
+            || !raft.metrics().silence.contains_key(&live.raft().id())
+        {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(TIMEOUT, preferred).await.expect("among equal logs the lowest id is preferred");
+
+    // The first step of a shutdown. The node keeps replicating while its calls drain.
+    stopping.raft().give_up_leadership().await;
+    assert_eq!(raft.live_successor().await, Some(live.raft().id()));
+    stopping.shutdown().await;
+    let mut admin = ClusterServiceClient::new(cluster.channel(leader).await);
+    let named = pb::TransferLeaderRequest { node: stopping.name().into(), term: 0 };
+    let rejected = admin.transfer_leader(named).await.expect_err("it has stopped");
+    assert!(rejected.message().contains("cannot take over"), "{rejected}");
+    raft.give_up_leadership().await;
+    assert_eq!(raft.metrics().leader, Some(live.raft().id()));
     cluster.stop().await;
 }

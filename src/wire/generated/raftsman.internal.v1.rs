@@ -567,6 +567,9 @@ pub struct StandingResponse {
     /// It leads, and the caller is not among its members.
     #[prost(bool, tag = "4")]
     pub leads_without_you: bool,
+    /// It is shutting down or awaits repair, so it cannot become the leader.
+    #[prost(bool, tag = "8")]
+    pub declines_leadership: bool,
 }
 /// See PeerService.Watch.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
