@@ -4,9 +4,12 @@
 //! hears it looks whether that node answers there, calls it there from then on, and passes the news on to the leader, which
 //! writes them down. Its id proves who it is: it lives in the data directory, and every call names whom it means. Nodes of
 //! versions that do not know of this ignore it.
+//!
+//! A copy of a data directory has the same id. So a member that still responds at its recorded address keeps its place, and a
+//! node that finds its own id there stops: two nodes with one id could vote twice in a term.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -16,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::convert;
 use super::core::Core;
 use super::error::Member;
+use super::membership::greet;
 use super::node::RaftNode;
 use super::pb;
 use super::peers::{Lane, Peers};
@@ -31,8 +35,20 @@ fn is_news(membership: &Membership, member: &Member) -> bool {
     membership.get_node(&member.id).is_some_and(|known| *known != member.node)
 }
 
-/// Keeps what the cluster knows of this node true.
-pub(super) async fn tell(core: Arc<dyn Core>, peers: Arc<Peers>, stop: CancellationToken) {
+/// The recorded address of `claimant`, if another process with the same id responds there.
+async fn original_of(peers: &Peers, membership: &Membership, claimant: &Member) -> Option<String> {
+    let address = &membership.get_node(&claimant.id)?.peer_addr;
+    let found = greet(peers, address, Some(claimant.id), WITHIN).await.ok()?;
+    (found.member != *claimant).then(|| address.clone())
+}
+
+/// Keeps what the cluster knows of this node true. If this node is a copy, it sets `fault` and ends consensus.
+pub(super) async fn tell(
+    core: Arc<dyn Core>,
+    peers: Arc<Peers>,
+    fault: Arc<OnceLock<String>>,
+    stop: CancellationToken,
+) {
     let me = Member { id: peers.identity.id, node: peers.identity.node.clone() };
     let mut beat = tokio::time::interval(TELL_EVERY);
     beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -47,7 +63,16 @@ pub(super) async fn tell(core: Arc<dyn Core>, peers: Arc<Peers>, stop: Cancellat
             continue;
         }
         let telling = async {
-            if metrics.state == ServerState::Leader {
+            if let Some(address) = original_of(&peers, membership, &me).await {
+                fault.get_or_init(|| {
+                    format!(
+                        "node {} is already running at {address}, so this data directory is a copy; to add a node, start it with \
+                         an empty data directory",
+                        me.id
+                    )
+                });
+                core.shutdown().await;
+            } else if metrics.state == ServerState::Leader {
                 write_down(&*core, &me).await;
             } else {
                 let others = membership.nodes().filter(|(id, _)| **id != me.id);
@@ -55,7 +80,7 @@ pub(super) async fn tell(core: Arc<dyn Core>, peers: Arc<Peers>, stop: Cancellat
             }
         };
         tokio::select! {
-            () = telling => {}
+            () = telling => if fault.get().is_some() { return },
             () = stop.cancelled() => return,
         }
     }
@@ -81,6 +106,15 @@ pub(super) async fn hear(node: &RaftNode, member: Member, first_hand: bool) {
     let metrics = core.metrics();
     let membership = metrics.membership_config.membership();
     if member.id == peers.identity.id || !is_news(membership, &member) {
+        return;
+    }
+    if let Some(original) = original_of(peers, membership, &member).await {
+        tracing::warn!(
+            %member, original, copy = member.node.peer_addr,
+            "ignoring a second node with the id of a running member; its data directory is a copy, so stop it"
+        );
+        // The original may have missed an earlier check.
+        peers.moved(member.id, &original);
         return;
     }
     let address = &member.node.peer_addr;

@@ -9,7 +9,7 @@ use std::future::Future;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Once, OnceLock};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -77,6 +77,8 @@ pub(super) struct Shared {
     pub(super) started: Instant,
     /// Tells this start from all others.
     pub(super) start: u64,
+    /// Set if this node ended consensus because it is a copy of a running member.
+    copy_fault: Arc<OnceLock<String>>,
     /// A shutdown has begun; consensus continues while calls drain.
     pub(super) is_stopping: AtomicBool,
     /// Consensus stops, or has stopped.
@@ -158,7 +160,8 @@ impl RaftNode {
         let belonging = Arc::new(Belonging::default());
         tasks.spawn(keep_in_touch(core.clone(), peers.clone(), belonging.clone(), stop.clone()));
         tasks.spawn(membership::end_changes(core.clone(), stop.clone()));
-        tasks.spawn(moved::tell(core.clone(), peers.clone(), stop.clone()));
+        let copy_fault = Arc::new(OnceLock::new());
+        tasks.spawn(moved::tell(core.clone(), peers.clone(), Arc::clone(&copy_fault), stop.clone()));
         if config.hand_over {
             let step = config.hand_over_step.into();
             let (core, peers, leadership) = (core.clone(), peers.clone(), leadership.clone());
@@ -178,6 +181,7 @@ impl RaftNode {
                 lost_entries: Once::new(),
                 started,
                 start,
+                copy_fault,
                 is_stopping: AtomicBool::new(false),
                 stop,
                 tasks,
@@ -400,7 +404,8 @@ impl RaftNode {
 
     /// Why consensus ended by itself, if it has.
     pub fn fault(&self) -> Option<String> {
-        self.shared.core.metrics().running_state.err().map(|error| error.to_string())
+        let of_openraft = || self.shared.core.metrics().running_state.err().map(|error| error.to_string());
+        self.shared.copy_fault.get().cloned().or_else(of_openraft)
     }
 
     /// Hands leadership over if this node has it, then stops. The peer service must still run, and end after this.

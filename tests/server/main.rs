@@ -33,6 +33,7 @@ mod once;
 mod other_clients;
 mod polls;
 mod probes;
+mod processes;
 mod requests;
 mod sdk;
 mod secret_params;

@@ -1,6 +1,7 @@
-//! Clusters whose network is not a plain LAN: tunnels, distant peers and members that stop.
+//! Clusters whose network is not a plain LAN: tunnels, distant peers, and members that stop or are cloned.
 
 use std::net::SocketAddr;
+use std::process::Command;
 use std::time::Duration;
 
 use raftsman::client::JobClient;
@@ -14,6 +15,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::Cluster;
+use crate::processes::{Node, Processes};
 use crate::sdk::Double;
 
 /// Far longer than any of these waits takes on a busy machine.
@@ -148,4 +150,31 @@ async fn leadership_is_not_transferred_to_a_follower_that_is_stopping() {
     raft.give_up_leadership().await;
     assert_eq!(raft.metrics().leader, Some(live.raft().id()));
     cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_copied_data_directory_does_not_displace_the_running_member() {
+    let mut processes = Processes::new();
+    let [n1, n2, copy] = ["n1", "n2", "copy"].map(|name| Node::on(name, "127.0.0.1"));
+    processes.start(&n1).await;
+    processes.start(&n2).await;
+    let at_n1 = format!("--addr {} --patience 60s", n1.client);
+    processes.succeed(&format!("cluster init --join {},{} {at_n1}", n1.peer, n2.peer));
+    processes.succeed(&format!("job submit echo {at_n1}"));
+    processes.kill(&n2);
+    let copied = Command::new("cp").arg("-a").args([processes.path("n2"), processes.path("copy")]).status();
+    assert!(copied.expect("cp runs").success());
+    processes.start(&n2).await;
+    let is_up_at = |processes: &Processes, node: &Node| {
+        let members = processes.rows(&format!("cluster status {at_n1}"));
+        members.iter().any(|member| member["peer_address"] == *node.peer && member["health"] == "up")
+    };
+    processes.until(|processes| is_up_at(processes, &n2)).await;
+
+    processes.start(&copy).await;
+    processes.until(|processes| processes.has_exited(&copy) || is_up_at(processes, &copy)).await;
+    let log = processes.log(&copy);
+    assert!(log.contains(&format!("is already running at {}", n2.peer)), "{log}");
+    processes.succeed(&format!("job submit echo {at_n1}"));
+    assert!(is_up_at(&processes, &n2));
 }
