@@ -2,12 +2,13 @@
 
 use std::io::Write as _;
 
+use anyhow::Context as _;
 use clap::Subcommand;
 use serde_json::json;
 
 use super::Global;
 use super::failure::Outcome;
-use super::jobtracker::Settings;
+use super::jobtracker::{Settings, host_name};
 use super::output::{Row, Shape, column, say};
 use crate::domain::redact_tokens;
 use crate::jobtracker::config::default_file;
@@ -29,10 +30,18 @@ enum Verb {
     Init,
     /// Check a configuration, and name everything that is wrong with it
     ///
+    /// It also loads the TLS files, so run it as the user that the JobTracker runs as.
+    ///
     /// Example:
     ///   raftsman config validate --config raftsman.toml
     #[command(verbatim_doc_comment)]
-    Validate(Box<Settings>),
+    Validate {
+        #[command(flatten)]
+        settings: Box<Settings>,
+        /// Do not load the TLS files, for a configuration that is meant for another machine
+        #[arg(long)]
+        skip_tls_files: bool,
+    },
     /// Show the settings
     ///
     /// Example:
@@ -57,8 +66,12 @@ impl ConfigCommand {
     pub(super) fn run(self, global: &Global) -> Outcome {
         match self.verb {
             Verb::Init => Ok(std::io::stdout().write_all(default_file().as_bytes())?),
-            Verb::Validate(settings) => {
-                settings.load()?;
+            Verb::Validate { settings, skip_tls_files } => {
+                let options = settings.load()?.config.node_options(&host_name());
+                if !skip_tls_files {
+                    let warnings = options.check_tls_files().context("the TLS files cannot be used")?;
+                    warnings.iter().for_each(|warning| say(format_args!("warning: {warning}")));
+                }
                 say("the configuration is right");
                 Ok(())
             }

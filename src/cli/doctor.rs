@@ -221,6 +221,11 @@ fn of_node(name: &str, metrics: &str) -> Vec<Finding> {
             (format!("its certificate counts for {days:.0} days"), "renew it: `raftsman help security`");
         findings.push(Finding::of(days >= CERTIFICATE_DAYS_MIN, "certificate", name, found, cure));
     }
+    if greatest(metrics, "raftsman_certificate_error").is_some_and(|error| error > 0.0) {
+        let found = "its TLS files cannot be loaded, or its peers would reject them";
+        let cure = "fix them before it restarts; its log and `raftsman config validate` give the reason";
+        findings.push(Finding::wrong("TLS files", name, found, cure));
+    }
     findings
 }
 

@@ -17,7 +17,6 @@ use crate::machine::row::GroupRow;
 use crate::machine::stats::Histogram;
 use crate::machine::{Busy, Machine, Rows};
 use crate::raft::Role;
-use crate::tls;
 
 /// Node groups that are told by name.
 const GROUPS_MAX: usize = 256;
@@ -82,7 +81,12 @@ pub const METRICS: &[Metric] = &[
     g(
         "raftsman_certificate_days",
         "",
-        "For how many days this node's certificate still counts, if it speaks TLS.",
+        "Days until the first of the certificates that this node serves expires, if it uses TLS.",
+    ),
+    g(
+        "raftsman_certificate_error",
+        "port",
+        "1 while the TLS files of a port (client, peer) cannot be loaded or peers would reject them. The log has the reason.",
     ),
     c(
         "raftsman_calls_total",
@@ -241,7 +245,12 @@ fn node(tracker: &JobTracker) {
     let (clients, peers) = (tracker.client_connections(), tracker.peer_connections());
     gauge!("raftsman_client_connections").set(clients.taken() as f64);
     gauge!("raftsman_peer_connections").set(peers.taken() as f64);
-    if let Some(days) = tls::lasts(&tracker.options().tls.files) {
+    let certificates = tracker.certificates();
+    for certificate in &certificates {
+        let has_problem = u8::from(certificate.problem.is_some());
+        gauge!("raftsman_certificate_error", "port" => certificate.port).set(f64::from(has_problem));
+    }
+    if let Some(days) = certificates.iter().filter_map(|certificate| certificate.days_left).min() {
         gauge!("raftsman_certificate_days").set(f64::from(days));
     }
     for (reason, count) in tracker.refusals().counts() {

@@ -19,7 +19,7 @@ use tonic::codegen::{Service, http::Uri};
 use super::files::Made;
 use super::resolver::Resolver;
 use super::why::{is_no_tls, why};
-use super::{Files, Mode, TlsError, Trust, provider, roots};
+use super::{Files, Mode, TlsError, provider, roots};
 
 /// A connection that was made: in plain text, or in TLS.
 pub(crate) type Outgoing = Either<TcpStream, Box<TlsStream<TcpStream>>>;
@@ -55,9 +55,32 @@ impl Dialer {
     /// # Errors
     /// If the files are of no use.
     pub(crate) fn of(mode: Mode, files: &Files, secret: bool) -> Result<Dialer, TlsError> {
+        Dialer::with(mode, secret, || Made::of(files.clone(), config))
+    }
+
+    /// For calling peer ports. A certificate that peers would reject does not replace one that they accept.
+    ///
+    /// # Errors
+    /// If the files cannot be loaded.
+    #[cfg(feature = "server")]
+    pub(crate) fn for_peers(mode: Mode, files: &Files) -> Result<Dialer, TlsError> {
+        Dialer::with(mode, false, || Made::verified(files.clone(), config, super::verify::as_client))
+    }
+
+    /// None if it calls in plain text.
+    #[cfg(feature = "server")]
+    pub(crate) fn certificate(&self) -> Option<super::InUse> {
+        self.0.tls.as_ref().map(Made::in_use)
+    }
+
+    fn with(
+        mode: Mode,
+        secret: bool,
+        load: impl FnOnce() -> Result<Made<ClientConfig>, TlsError>,
+    ) -> Result<Dialer, TlsError> {
         let tls = match mode {
             Mode::Off | Mode::Allow => None,
-            Mode::Prefer | Mode::Require => Some(Made::of(files.clone(), config)?),
+            Mode::Prefer | Mode::Require => Some(load()?),
         };
         Ok(Dialer(Arc::new(How {
             tls,
@@ -139,11 +162,10 @@ async fn open(resolved: &[SocketAddr]) -> io::Result<TcpStream> {
 
 fn config(files: &Files) -> Result<ClientConfig, TlsError> {
     let unfit = |error: rustls::Error| TlsError::Unfit(error.to_string());
-    let trust = files.ca.clone().map_or(Trust::System, Trust::File);
     let config = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(unfit)?
-        .with_root_certificates(roots(&trust)?);
+        .with_root_certificates(roots(&files.trust())?);
     let mut config = match files.own()? {
         None => config.with_no_client_auth(),
         Some((chain, key)) => config.with_client_auth_cert(chain, key).map_err(unfit)?,

@@ -6,7 +6,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};
 
 #[cfg(feature = "server")]
-use super::Files;
+use super::InUse;
 use super::{TlsError, Trust, provider, roots};
 use crate::domain::{Clock as _, SystemClock};
 
@@ -14,13 +14,13 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Certificates that last longer need no eye on them.
 const DAYS_MAX: u32 = 20_000;
 
-/// For how many days the certificate of these files is still taken by who trusts the same authorities; 0 if it is not.
 #[cfg(feature = "server")]
-pub(crate) fn lasts(files: &Files) -> Option<u32> {
-    let (chain, _) = files.own().ok()??;
-    let (shown, between) = chain.split_first()?;
-    let trust = files.ca.clone().map_or(Trust::System, Trust::File);
-    Some(lasts_for(shown, between, &trust).ok()?.unwrap_or(0))
+impl InUse {
+    /// For how many days the certificate stays valid for callers that trust the same CAs; 0 if it is not valid now.
+    pub(crate) fn days_left(&self) -> Option<u32> {
+        let (shown, between) = self.chain.split_first()?;
+        Some(lasts_for(shown, between, &self.trust).ok()?.unwrap_or(0))
+    }
 }
 
 /// How many whole days from now on `shown` is taken by who trusts `trust`; none if it is not taken now.

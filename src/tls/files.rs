@@ -11,6 +11,8 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::time::Instant;
 
+use super::Trust;
+
 /// How often it is looked whether a file is another one, and only when somebody connects.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// The permission of everybody to read.
@@ -71,6 +73,11 @@ impl Files {
         Ok(Some((chain, secret)))
     }
 
+    /// The certificate authorities that this side trusts.
+    pub(super) fn trust(&self) -> Trust {
+        self.ca.clone().map_or(Trust::System, Trust::File)
+    }
+
     fn stamps(&self) -> Stamps {
         [&self.ca, &self.cert, &self.key].map(|path| {
             let told = std::fs::metadata(path.as_ref()?).ok()?;
@@ -84,16 +91,35 @@ type Stamps = [Option<(SystemTime, u64, u64)>; 3];
 
 type Make<T> = Box<dyn Fn(&Files) -> Result<T, TlsError> + Send + Sync>;
 
+/// The certificate that a port or a dialer uses now, which may be older than the files.
+#[derive(Clone, Debug)]
+#[cfg(feature = "server")]
+pub(crate) struct InUse {
+    pub(super) chain: Vec<CertificateDer<'static>>,
+    pub(super) trust: Trust,
+    /// Why the current files cannot be used, or why peers would reject them.
+    pub(crate) problem: Option<String>,
+}
+
 /// What is made of files, always of those that are there now. While they do not fit together, as between two copies, the
-/// last that did is used.
+/// last that did is used, and loading is retried.
 pub(super) struct Made<T> {
     files: Files,
     make: Make<T>,
+    verify: Make<()>,
     now: Mutex<Now<T>>,
 }
 
 struct Now<T> {
     made: Arc<T>,
+    #[cfg_attr(
+        not(feature = "server"),
+        expect(dead_code, reason = "only a JobTracker reports its certificates")
+    )]
+    chain: Vec<CertificateDer<'static>>,
+    /// Whether `made` passed verification when it was loaded.
+    is_verified: bool,
+    problem: Option<String>,
     stamps: Stamps,
     looked: Instant,
 }
@@ -111,34 +137,77 @@ impl<T> Made<T> {
         files: Files,
         make: impl Fn(&Files) -> Result<T, TlsError> + Send + Sync + 'static,
     ) -> Result<Made<T>, TlsError> {
-        let stamps = files.stamps();
-        let now = Now { made: Arc::new(make(&files)?), stamps, looked: Instant::now() };
-        Ok(Made { files, make: Box::new(make), now: Mutex::new(now) })
+        Made::verified(files, make, |_| Ok(()))
+    }
+
+    /// Files that fail `verify` are reported, and never replace files that passed it.
+    ///
+    /// # Errors
+    /// If nothing can be made of them.
+    pub(super) fn verified(
+        files: Files,
+        make: impl Fn(&Files) -> Result<T, TlsError> + Send + Sync + 'static,
+        verify: impl Fn(&Files) -> Result<(), TlsError> + Send + Sync + 'static,
+    ) -> Result<Made<T>, TlsError> {
+        let (make, verify): (Make<T>, Make<()>) = (Box::new(make), Box::new(verify));
+        let now = Mutex::new(Now::load(&files, &make, &verify)?);
+        Ok(Made { files, make, verify, now })
     }
 
     pub(super) fn now(&self) -> Arc<T> {
         self.look(LOOK_EVERY)
     }
 
+    /// Loads changed files first, as a new connection would.
+    #[cfg(feature = "server")]
+    pub(super) fn in_use(&self) -> InUse {
+        self.look(LOOK_EVERY);
+        let now = self.now.lock();
+        InUse { chain: now.chain.clone(), trust: self.files.trust(), problem: now.problem.clone() }
+    }
+
     fn look(&self, every: Duration) -> Arc<T> {
         let mut now = self.now.lock();
         if now.looked.elapsed() >= every {
             now.looked = Instant::now();
-            let stamps = self.files.stamps();
-            if stamps != now.stamps {
-                now.stamps = stamps;
-                match (self.make)(&self.files) {
-                    Ok(made) => {
-                        now.made = Arc::new(made);
-                        tracing::info!(files = ?self.files, "certificates were read again");
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "new certificates are of no use; the old ones go on")
-                    }
-                }
+            // A problem can end without a change of content: after chmod or chown, or when a certificate becomes valid.
+            if now.problem.is_some() || self.files.stamps() != now.stamps {
+                self.reload(&mut now);
             }
         }
         Arc::clone(&now.made)
+    }
+
+    fn reload(&self, now: &mut Now<T>) {
+        let problem = match Now::load(&self.files, &self.make, &self.verify) {
+            Ok(loaded) if loaded.is_verified || !now.is_verified => {
+                if loaded.stamps != now.stamps || loaded.is_verified {
+                    tracing::info!(files = ?self.files, problem = loaded.problem, "reloaded the TLS files");
+                }
+                *now = loaded;
+                return;
+            }
+            Ok(unverified) => unverified.problem,
+            Err(error) => Some(error.to_string()),
+        };
+        if problem != now.problem {
+            tracing::warn!(
+                error = problem,
+                "cannot load the new TLS files; the previous certificate stays in use"
+            );
+            now.problem = problem;
+        }
+    }
+}
+
+impl<T> Now<T> {
+    fn load(files: &Files, make: &Make<T>, verify: &Make<()>) -> Result<Now<T>, TlsError> {
+        // Taken first, so that files which change during the load are loaded again.
+        let stamps = files.stamps();
+        let made = Arc::new(make(files)?);
+        let chain = files.own()?.map(|(chain, _)| chain).unwrap_or_default();
+        let problem = verify(files).err().map(|error| error.to_string());
+        Ok(Now { made, chain, is_verified: problem.is_none(), problem, stamps, looked: Instant::now() })
     }
 }
 

@@ -16,19 +16,23 @@ mod resolver;
 #[cfg(test)]
 pub(crate) mod tests;
 mod trust;
+#[cfg(feature = "server")]
+mod verify;
 mod why;
 
 pub(crate) use dial::{Connector, Dialer, NotAsItMustBe};
-#[cfg(feature = "server")]
-pub(crate) use expiry::lasts;
 #[cfg(feature = "cli")]
 use expiry::lasts_for;
+#[cfg(feature = "server")]
+pub(crate) use files::InUse;
 pub use files::{Files, TlsError};
 pub use names::Names;
 pub use port::{Incoming, Port};
 #[cfg(feature = "server")]
 pub(crate) use trust::random;
 pub(crate) use trust::{Trust, provider, roots};
+#[cfg(feature = "server")]
+pub(crate) use verify::client_auth as verify_client_auth;
 #[cfg(feature = "node")]
 pub(crate) use why::is_refused;
 

@@ -57,7 +57,7 @@ impl Port {
     /// # Errors
     /// If the files are of no use.
     pub fn of(mode: Mode, files: &Files, refusals: Arc<Refusals>) -> Result<Port, TlsError> {
-        Port::with(mode, files, refusals, |files| config(files, None))
+        Port::with(mode, refusals, || Made::of(files.clone(), |files| config(files, None)))
     }
 
     /// The same for a server that speaks HTTP/1 alone.
@@ -65,11 +65,12 @@ impl Port {
     /// # Errors
     /// If the files are of no use.
     pub fn of_http_1(mode: Mode, files: &Files, refusals: Arc<Refusals>) -> Result<Port, TlsError> {
-        Port::with(mode, files, refusals, |files| {
+        let make = |files: &Files| {
             let mut config = config(files, None)?;
             config.alpn_protocols = vec![b"http/1.1".to_vec()];
             Ok(config)
-        })
+        };
+        Port::with(mode, refusals, || Made::of(files.clone(), make))
     }
 
     /// A port for those who show a certificate of the same authority for one of these names.
@@ -82,19 +83,42 @@ impl Port {
         names: Names,
         refusals: Arc<Refusals>,
     ) -> Result<Port, TlsError> {
-        Port::with(mode, files, refusals, move |files| config(files, Some(&names)))
+        Port::with(mode, refusals, || Made::of(files.clone(), move |files| config(files, Some(&names))))
+    }
+
+    /// The same for a JobTracker that its peers call at `address`. A certificate that they would reject does not replace one
+    /// that they accept.
+    ///
+    /// # Errors
+    /// If the files cannot be loaded.
+    #[cfg(feature = "server")]
+    pub(crate) fn for_peers_at(
+        address: Option<String>,
+        mode: Mode,
+        files: &Files,
+        names: Names,
+        refusals: Arc<Refusals>,
+    ) -> Result<Port, TlsError> {
+        let make = move |files: &Files| config(files, Some(&names));
+        let verify = move |files: &Files| super::verify::as_server(files, address.as_deref());
+        Port::with(mode, refusals, || Made::verified(files.clone(), make, verify))
+    }
+
+    /// None if it takes plain text only.
+    #[cfg(feature = "server")]
+    pub(crate) fn certificate(&self) -> Option<super::InUse> {
+        self.0.as_ref().map(|tls| tls.config.in_use())
     }
 
     fn with(
         mode: Mode,
-        files: &Files,
         refusals: Arc<Refusals>,
-        make: impl Fn(&Files) -> Result<ServerConfig, TlsError> + Send + Sync + 'static,
+        load: impl FnOnce() -> Result<Made<ServerConfig>, TlsError>,
     ) -> Result<Port, TlsError> {
         if mode == Mode::Off {
             return Ok(Port::plain());
         }
-        let config = Made::of(files.clone(), make)?;
+        let config = load()?;
         Ok(Port(Some(Arc::new(Tls { requires: mode == Mode::Require, config, refusals }))))
     }
 

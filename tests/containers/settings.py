@@ -36,7 +36,9 @@ def main(raftsman):
     checked = 0
     for variables in environments(found):
         filled = {name: value.replace("$(POD_NAME)", "raftsman-0") for name, value in variables.items()}
-        done = subprocess.run([raftsman, "config", "validate"], env=filled, capture_output=True, text=True, check=False)
+        # The certificates are mounted only in the container.
+        command = [raftsman, "config", "validate", "--skip-tls-files"]
+        done = subprocess.run(command, env=filled, capture_output=True, text=True, check=False)
         if done.returncode != 0:
             sys.exit(f"{json.dumps(filled, indent=1)}\n{done.stderr}")
         checked += 1

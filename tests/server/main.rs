@@ -10,6 +10,7 @@ mod any_call;
 mod audit;
 mod bad_input;
 mod browsers;
+mod certificates;
 mod cluster;
 mod connections;
 mod fail_store;

@@ -295,6 +295,12 @@ settings! {
         cert_file: PathBuf = PathBuf::new(),
         /// PEM file of this node's key, which not everybody may read.
         key_file: PathBuf = PathBuf::new(),
+        /// PEM file of the CAs for the peer port. Empty uses `tls.ca_file`.
+        peer_ca_file: PathBuf = PathBuf::new(),
+        /// PEM file of a separate certificate for the peer port, valid for serverAuth and clientAuth. Empty uses `tls.cert_file`.
+        peer_cert_file: PathBuf = PathBuf::new(),
+        /// PEM file of the key for `tls.peer_cert_file`.
+        peer_key_file: PathBuf = PathBuf::new(),
         /// Who is a JobTracker: names that its certificate is for, such as `n1.example` or `*.jobs.example`. Empty takes the hosts of
         /// `node.join` and `node.advertise`.
         peer_names: Vec<String> = Vec::new(),
@@ -340,7 +346,13 @@ impl Config {
             false => Names::of(tls.peer_names.iter().map(String::as_str)),
         };
         let files = Files { ca: given(&tls.ca_file), cert: given(&tls.cert_file), key: given(&tls.key_file) };
-        TlsOptions { clients: tls.client_mode, peers: tls.peer_mode, files, names }
+        let peer_files = Files {
+            ca: given(&tls.peer_ca_file).or_else(|| files.ca.clone()),
+            cert: given(&tls.peer_cert_file).or_else(|| files.cert.clone()),
+            key: given(&tls.peer_key_file).or_else(|| files.key.clone()),
+        };
+        let peer_files = (peer_files != files).then_some(peer_files);
+        TlsOptions { clients: tls.client_mode, peers: tls.peer_mode, files, peer_files, names }
     }
 
     /// How a node is run with these settings; `host` names a node that has no name of its own.

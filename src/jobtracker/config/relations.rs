@@ -306,10 +306,14 @@ fn tls(config: &Config) -> Vec<Rule> {
     let given = |path: &std::path::Path| !path.as_os_str().is_empty();
     let needed = |what: &str| format!("is empty although TLS is on; give the PEM file of {what}");
     let named = !tls.peer_names.is_empty() || !node.join.is_empty() || !node.advertise.is_empty();
+    let (peer_cert, peer_key) = (given(&tls.peer_cert_file), given(&tls.peer_key_file));
+    let uses_common = clients || (peers && !peer_cert);
     vec![
-        (!(clients || peers) || given(&tls.cert_file), "tls.cert_file", needed("this node's certificate")),
-        (!(clients || peers) || given(&tls.key_file), "tls.key_file", needed("this node's key")),
-        (!peers || given(&tls.ca_file), "tls.ca_file", needed("the authority of the other JobTrackers")),
+        (!uses_common || given(&tls.cert_file), "tls.cert_file", needed("this node's certificate")),
+        (!uses_common || given(&tls.key_file), "tls.key_file", needed("this node's key")),
+        (!peer_key || peer_cert, "tls.peer_cert_file", "is empty although tls.peer_key_file is set; set both".into()),
+        (!peer_cert || peer_key, "tls.peer_key_file", "is empty although tls.peer_cert_file is set; set both".into()),
+        (!peers || given(&tls.ca_file) || given(&tls.peer_ca_file), "tls.ca_file", needed("the authority of the other JobTrackers")),
         (
             !peers || named,
             "tls.peer_names",

@@ -1,6 +1,8 @@
 //! One JobTracker: opened, wired and running; and what the edges may ask of it.
 
 mod answers;
+#[cfg(feature = "server")]
+mod certificates;
 mod commands;
 mod guarded;
 mod leader_news;
@@ -57,9 +59,9 @@ use crate::store::{
     DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, State, StateOptions, Store, StoreError,
     blocking_in_place,
 };
-use crate::tls::TlsError;
 #[cfg(feature = "server")]
-use crate::tls::{Dialer, Port};
+use crate::tls::Dialer;
+use crate::tls::TlsError;
 use crate::wire::Fault;
 pub use answers::{Answered, Answers, Named};
 pub use commands::{CommandError, Committed, lane_of};
@@ -123,6 +125,9 @@ struct Shared {
     dialer: Dialer,
     #[cfg(feature = "server")]
     callers: Callers,
+    /// Set once the ports exist.
+    #[cfg(feature = "server")]
+    certificates: std::sync::OnceLock<certificates::Certificates>,
     next_stream: AtomicU64,
     /// What commands were answered while this node led, by the ids of their requests.
     answers: Answers<once::Answer>,
@@ -172,13 +177,12 @@ impl JobTracker {
         let (client_port, client_addr) = bind(&options.listen_client).await?;
         let (peer_port, peer_addr) = bind(&options.listen_peer).await?;
         let addresses = Addresses { client: client_addr, peer: peer_addr };
-        let TlsOptions { clients, peers, files, names } = options.tls.clone();
-        let surroundings = Surroundings::production(Dialer::of(peers, &files, false)?);
+        let peer_dialer = certificates::peer_dialer(&options)?;
+        let surroundings = Surroundings::production(peer_dialer.clone());
         let (tracker, port) = JobTracker::start_in(options, addresses, surroundings).await?;
         let places = tracker.peer_connections().clone();
-        let refusals = tracker.refusals();
-        let peer_tls = Port::for_peers(peers, &files, names, Arc::clone(refusals))?;
-        let client_tls = Port::of(clients, &files, Arc::clone(refusals))?;
+        let certificates = certificates::Certificates::start(&tracker, peer_dialer)?;
+        let (client_tls, peer_tls) = (certificates.client_port, certificates.peer_port);
         tokio::spawn(async move {
             if let Err(error) =
                 server::serve(peer_port, peer_tls, places, port.raft, port.target, port.stop).await
@@ -280,6 +284,8 @@ impl JobTracker {
             dialer,
             #[cfg(feature = "server")]
             callers,
+            #[cfg(feature = "server")]
+            certificates: std::sync::OnceLock::new(),
             next_stream: AtomicU64::new(1),
             answers: Answers::default(),
             #[cfg(feature = "server")]

@@ -59,6 +59,8 @@ pub struct TlsOptions {
     /// On the peer port.
     pub peers: tls::Mode,
     pub files: tls::Files,
+    /// For the peer port, if it does not use `files`.
+    pub peer_files: Option<tls::Files>,
     /// The names by which JobTrackers know each other.
     pub names: tls::Names,
 }

@@ -1,0 +1,125 @@
+//! Loads a JobTracker's TLS files for both ports, and reports on the certificates that are in use.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{JobTracker, NodeOptions};
+use crate::refusals::Refusals;
+use crate::tls::{self, Dialer, Files, InUse, Mode, Names, Port, TlsError};
+
+/// Files are checked this often even if nobody connects, so that a failed renewal is logged.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Everything that presents a certificate. Clones share their state.
+#[derive(Clone, Debug)]
+pub(super) struct Certificates {
+    pub(super) client_port: Port,
+    pub(super) peer_port: Port,
+    peer_dialer: Dialer,
+}
+
+/// The certificate of one port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct CertificateStatus {
+    /// `client` or `peer`.
+    pub(crate) port: &'static str,
+    /// Of the certificate in use, which may be older than the files.
+    pub(crate) days_left: Option<u32>,
+    /// Why the current files cannot be used, or why peers would reject them.
+    pub(crate) problem: Option<String>,
+}
+
+impl NodeOptions {
+    /// Loads the TLS files as a start would. Returns the problems that do not prevent a start.
+    ///
+    /// # Errors
+    /// If the node cannot start with these files.
+    pub fn check_tls_files(&self) -> Result<Vec<String>, TlsError> {
+        Dialer::of(self.tls.clients, &self.tls.files, self.tokens)?;
+        let (address, names) = (self.advertise_peer.clone(), self.tls.names.clone());
+        let certificates = Certificates::load(self, peer_dialer(self)?, address, names, &Arc::default())?;
+        Ok(certificates.peer_status().and_then(|status| status.problem).into_iter().collect())
+    }
+
+    fn peer_files(&self) -> &Files {
+        self.tls.peer_files.as_ref().unwrap_or(&self.tls.files)
+    }
+}
+
+/// # Errors
+/// If the files cannot be loaded, or this node could not call the peers that `join` names. A single node calls no peers, so it
+/// may use a certificate that is for servers only.
+pub(super) fn peer_dialer(options: &NodeOptions) -> Result<Dialer, TlsError> {
+    let dialer = Dialer::for_peers(options.tls.peers, options.peer_files())?;
+    if matches!(options.tls.peers, Mode::Prefer | Mode::Require) && options.join.len() > 1 {
+        tls::verify_client_auth(options.peer_files())?;
+    }
+    Ok(dialer)
+}
+
+impl Certificates {
+    /// Loads the certificates of a node that has just started, and checks the files until it stops.
+    pub(super) fn start(tracker: &JobTracker, peer_dialer: Dialer) -> Result<Certificates, TlsError> {
+        let options = tracker.options();
+        let names = options.tls.names.clone();
+        let address = Some(tracker.node().peer_addr.clone());
+        let certificates = Certificates::load(options, peer_dialer, address, names, tracker.refusals())?;
+        if let Some(problem) = certificates.peer_status().and_then(|status| status.problem) {
+            tracing::warn!(problem, "the peer certificate does not work in a cluster of several nodes");
+        }
+        let watched = tracker.shared.certificates.get_or_init(|| certificates.clone()).clone();
+        tokio::spawn(tracker.stopping().clone().run_until_cancelled_owned(watched.watch()));
+        Ok(certificates)
+    }
+
+    fn load(
+        options: &NodeOptions,
+        peer_dialer: Dialer,
+        peer_address: Option<String>,
+        names: Names,
+        refusals: &Arc<Refusals>,
+    ) -> Result<Certificates, TlsError> {
+        let (tls, peer_files) = (&options.tls, options.peer_files());
+        let peer_port = Port::for_peers_at(peer_address, tls.peers, peer_files, names, Arc::clone(refusals))?;
+        let client_port = Port::of(tls.clients, &tls.files, Arc::clone(refusals))?;
+        Ok(Certificates { client_port, peer_port, peer_dialer })
+    }
+
+    async fn watch(self) {
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            // Asking for a certificate reloads changed files and logs a failure.
+            drop([
+                self.client_port.certificate(),
+                self.peer_port.certificate(),
+                self.peer_dialer.certificate(),
+            ]);
+        }
+    }
+
+    fn peer_status(&self) -> Option<CertificateStatus> {
+        status("peer", &[self.peer_port.certificate(), self.peer_dialer.certificate()])
+    }
+}
+
+impl JobTracker {
+    /// One status for each port that uses TLS. A node without peers does not use its peer port.
+    pub(crate) fn certificates(&self) -> Vec<CertificateStatus> {
+        let Some(certificates) = self.shared.certificates.get() else { return Vec::new() };
+        let metrics = self.raft().metrics();
+        let has_peers = metrics.voters.len() + metrics.learners.len() > 1;
+        let client = status("client", &[certificates.client_port.certificate()]);
+        let peer = certificates.peer_status().filter(|_| has_peers || client.is_none());
+        client.into_iter().chain(peer).collect()
+    }
+}
+
+/// The worst of the certificates that one port presents; none without TLS.
+fn status(port: &'static str, certificates: &[Option<InUse>]) -> Option<CertificateStatus> {
+    let in_use = || certificates.iter().flatten();
+    in_use().next().map(|_| CertificateStatus {
+        port,
+        days_left: in_use().filter_map(InUse::days_left).min(),
+        problem: in_use().find_map(|certificate| certificate.problem.clone()),
+    })
+}

@@ -1,0 +1,138 @@
+//! Certificates over a cluster's life: validation, renewal, and nodes that join later.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+
+use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair};
+use serde_json::Value;
+
+use crate::processes::{Node, Processes};
+
+/// A directory with a CA.
+fn with_ca() -> Processes {
+    let processes = Processes::new();
+    processes.succeed("tls ca create");
+    processes
+}
+
+/// A node with TLS on both ports and a certificate for its own address.
+fn node(processes: &Processes, name: &str, ip: &str) -> Node {
+    processes.succeed(&format!("tls cert create {name} {ip} --days 30"));
+    let flags = format!(
+        "--set tls.client_mode=require --set tls.peer_mode=require --set tls.ca_file=ca.pem \
+         --set tls.cert_file={name}.pem --set tls.key_file={name}-key.pem"
+    );
+    Node { flags, ..Node::on(name, ip) }
+}
+
+/// Starts the nodes with the same `--join` and makes them a cluster. Returns the flags that reach it.
+async fn start_cluster(processes: &mut Processes, nodes: &mut [Node]) -> String {
+    let join = nodes.iter().map(|node| node.peer.as_str()).collect::<Vec<_>>().join(",");
+    for node in &mut *nodes {
+        node.flags += &format!(" --join {join}");
+        processes.start(node).await;
+    }
+    let reach = format!("--addr {} --ca-file ca.pem --patience 60s", nodes[0].client);
+    processes.succeed(&format!("cluster init {reach}"));
+    reach
+}
+
+/// Replaces a node's files with a certificate for 127.0.0.1 that lacks clientAuth, as public CAs issue them.
+fn issue_for_servers_only(processes: &Processes, name: &str) {
+    let ca_key = fs::read_to_string(processes.path("ca-key.pem")).expect("the CA exists");
+    let mut ca = CertificateParams::default();
+    ca.distinguished_name = DistinguishedName::new();
+    ca.distinguished_name.push(DnType::CommonName, "Raftsman authority");
+    let issuer = Issuer::new(ca, KeyPair::from_pem(&ca_key).expect("it is a key"));
+    let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("it is an address");
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    let key = KeyPair::generate().expect("a key");
+    let certificate = params.signed_by(&key, &issuer).expect("it is signed");
+    fs::write(processes.path(&format!("{name}.pem")), certificate.pem()).expect("it is writable");
+    fs::write(processes.path(&format!("{name}-key.pem")), key.serialize_pem()).expect("it is writable");
+}
+
+fn findings(processes: &Processes, reach: &str, check: &str) -> Vec<Value> {
+    let mut findings = processes.rows(&format!("doctor {reach}"));
+    findings.retain(|finding| finding["check"] == check);
+    findings
+}
+
+/// The days left of the first node's certificate, as doctor reads them from the metric.
+fn days_left(processes: &Processes, reach: &str) -> Option<u32> {
+    let finding =
+        findings(processes, reach, "certificate").into_iter().find(|finding| finding["of"] == "n1")?;
+    finding["found"].as_str()?.split(' ').find_map(|word| word.parse().ok())
+}
+
+#[tokio::test]
+async fn a_renewed_certificate_is_loaded_once_its_key_has_the_right_permissions() {
+    let mut processes = with_ca();
+    let mut nodes = [node(&processes, "n1", "127.0.0.1")];
+    let reach = start_cluster(&mut processes, &mut nodes).await;
+    processes.succeed("tls cert create renewed 127.0.0.1 --days 90");
+    let chmod = |path, mode| fs::set_permissions(path, Permissions::from_mode(mode)).expect("it is ours");
+    chmod(processes.path("renewed-key.pem"), 0o644);
+    for (from, to) in [("renewed-key.pem", "n1-key.pem"), ("renewed.pem", "n1.pem")] {
+        fs::rename(processes.path(from), processes.path(to)).expect("it exists");
+    }
+    processes.until(|processes| !findings(processes, &reach, "TLS files").is_empty()).await;
+    assert!(matches!(days_left(&processes, &reach), Some(28..=30)), "the old one is still served");
+
+    chmod(processes.path("n1-key.pem"), 0o600);
+    processes.until(|processes| matches!(days_left(processes, &reach), Some(88..=90))).await;
+    assert_eq!(findings(&processes, &reach, "TLS files"), [Value::Null; 0]);
+}
+
+#[tokio::test]
+async fn a_certificate_without_client_auth_is_reported_and_does_not_replace_the_working_one() {
+    let mut processes = with_ca();
+    let mut nodes = ["n1", "n2"].map(|name| node(&processes, name, "127.0.0.1"));
+    let reach = start_cluster(&mut processes, &mut nodes).await;
+    let [n1, n2] = &mut nodes;
+    issue_for_servers_only(&processes, "n1");
+    processes
+        .until(|processes| {
+            !findings(processes, &reach, "TLS files").is_empty() && processes.log(n1).contains("clientAuth")
+        })
+        .await;
+    assert!(processes.fail(&format!("config validate {}", n1.settings())).contains("clientAuth"));
+
+    // n1 needs new connections to the restarted n2, and makes them with its previous certificate.
+    let is_connected = |processes: &mut Processes| {
+        let directions = findings(processes, &reach, "connection");
+        directions.len() == 2 && directions.iter().all(|direction| direction["state"] == "ok")
+    };
+    processes.kill(n2);
+    processes.start(n2).await;
+    processes.until(is_connected).await;
+
+    processes.kill(n1);
+    processes.start(n1).await;
+    assert!(processes.has_exited(n1) && processes.log(n1).contains("clientAuth"), "{}", processes.log(n1));
+    processes.succeed("tls cert create peer 127.0.0.1");
+    n1.flags += " --set tls.peer_cert_file=peer.pem --set tls.peer_key_file=peer-key.pem";
+    processes.start(n1).await;
+    processes.until(is_connected).await;
+    assert_eq!(findings(&processes, &reach, "TLS files"), [Value::Null; 0]);
+}
+
+#[test]
+fn config_validate_loads_the_tls_files() {
+    let processes = with_ca();
+    let single = node(&processes, "n1", "127.0.0.1");
+    let validate = format!("config validate {} --join {}", single.settings(), single.peer);
+    assert!(!processes.succeed(&validate).contains("warning"));
+    let elsewhere = processes.succeed(&format!("{validate} --advertise n9.test:5871"));
+    assert!(elsewhere.contains("not issued for n9.test"), "{elsewhere}");
+    for setting in ["ca_file", "cert_file", "key_file", "peer_ca_file"] {
+        let missing = format!("{validate} --set tls.{setting}=missing.pem");
+        assert!(processes.fail(&missing).contains("missing.pem"), "{setting}");
+        processes.succeed(&format!("{missing} --skip-tls-files"));
+    }
+    assert!(
+        processes.fail(&format!("{validate} --set tls.peer_cert_file=n1.pem")).contains("tls.peer_key_file")
+    );
+    issue_for_servers_only(&processes, "n1");
+    assert!(processes.succeed(&validate).contains("clientAuth"), "a single node gets only a warning");
+}
