@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -34,6 +34,9 @@ pub(super) const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A stream may run so far ahead of its reader: appends and snapshots should not stall on it.
 pub(super) const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 pub(super) const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
+
+/// How long a node that is about to join counts as a peer: long enough for its membership entry to arrive.
+const EXPECTED_FOR: Duration = Duration::from_secs(60);
 
 /// The connector ignores it; each channel has its own address.
 const ORIGIN: &str = "http://peer.raftsman";
@@ -122,6 +125,8 @@ struct Known {
     /// Where each member is now: who calls may remember where it was.
     addresses: BTreeMap<NodeId, String>,
     channels: BTreeMap<(NodeId, Lane), (String, Channel)>,
+    /// Addresses of nodes that are about to join, and when that stops counting.
+    expected: BTreeMap<String, Instant>,
 }
 
 impl Peers {
@@ -166,7 +171,7 @@ impl Peers {
 
     fn channel(&self, to: NodeId, address: &str, lane: Lane) -> Channel {
         let mut known = self.known.lock();
-        let Known { addresses, channels } = &mut *known;
+        let Known { addresses, channels, .. } = &mut *known;
         let address = addresses.get(&to).map_or(address, String::as_str);
         match channels.get(&(to, lane)) {
             Some((connected, channel)) if connected == address => channel.clone(),
@@ -209,6 +214,20 @@ impl Peers {
         let mut known = self.known.lock();
         known.channels.retain(|(id, _), _| addresses.contains_key(id));
         known.addresses = addresses;
+    }
+
+    /// Nodes at these addresses are about to join.
+    pub(super) fn expect(&self, addresses: Vec<String>) {
+        let (now, mut known) = (self.own.monotonic(), self.known.lock());
+        known.expected.retain(|_, until| *until > now);
+        known.expected.extend(addresses.into_iter().map(|address| (address, now + EXPECTED_FOR)));
+    }
+
+    /// Of the members, and of the nodes that are about to join.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        let (now, known) = (self.own.monotonic(), self.known.lock());
+        let expected = known.expected.iter().filter(|(_, until)| **until > now).map(|(address, _)| address);
+        known.addresses.values().chain(expected).cloned().collect()
     }
 
     pub(super) fn is_member(&self, node: NodeId) -> bool {

@@ -32,6 +32,7 @@ use super::pb::peer_service_server::{PeerService, PeerServiceServer};
 use super::peers::{
     CONNECTION_WINDOW_BYTES, KEEPALIVE, KEEPALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_WINDOW_BYTES,
 };
+use super::probe;
 use super::snapshot::chunk_in;
 use crate::machine::level;
 use crate::ports::{self, Counted, Places};
@@ -177,6 +178,20 @@ impl PeerService for PeerPort {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level_max: level::NEWEST,
         }))
+    }
+
+    async fn probe(&self, request: Request<pb::ProbeRequest>) -> Answer<pb::ProbeResponse> {
+        // Checked like a handshake: a node that fails the probe must not have joined the cluster.
+        let envelope = Envelope::read(request.metadata())?;
+        self.node.identity().greet(&envelope.cluster, envelope.to, "")?;
+        let request = request.into_inner();
+        if request.expect.len().max(request.call.len()) > probe::NODES_MAX {
+            return Err(Status::invalid_argument(format!(
+                "a probe names at most {} nodes",
+                probe::NODES_MAX
+            )));
+        }
+        Ok(Response::new(probe::serve(&self.shared().peers, request).await))
     }
 
     async fn append(&self, request: Request<pb::AppendRequest>) -> Answer<pb::AppendResponse> {

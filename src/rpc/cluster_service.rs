@@ -25,6 +25,8 @@ use crate::wire::{Fault, Reason, duration, pb, timestamp};
 
 /// How long another JobTracker may take to say how it stands.
 const ASK_WITHIN: Duration = Duration::from_millis(800);
+/// The same over a new connection, which takes three round trips with TLS.
+const GREET_WITHIN: Duration = Duration::from_secs(2);
 /// A member that has not answered the leader for so long counts as gone.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -189,7 +191,7 @@ impl Cluster {
     }
 
     async fn add(&self, peer_address: &str) -> Result<pb::AddNodeResponse, Status> {
-        let greeting = self.0.raft().greet(peer_address, None, ASK_WITHIN).await;
+        let greeting = self.0.raft().greet(peer_address, None, GREET_WITHIN).await;
         let greeting =
             greeting.map_err(|error| Fault::not_applied(Reason::NodeNotFound, error.at(peer_address)))?;
         let ours = self.0.raft().identity().cluster();
@@ -199,6 +201,7 @@ impl Cluster {
             return Err(Fault::not_applied(Reason::InvalidArgument, text).into());
         }
         upgrade::check_newcomer(&self.0, &greeting)?;
+        self.check_connections(&greeting.member).await?;
         let node = Some(address(&greeting.member));
         let name = greeting.member.node.name.clone();
         self.0.raft().add_learner(greeting.member).await.map_err(|error| membership(&error))?;
@@ -209,6 +212,9 @@ impl Cluster {
     async fn promote(&self, node: &str) -> Result<pb::PromoteNodeResponse, Status> {
         let node = self.find(node)?;
         let name = self.name_of(node);
+        if let Some(learner) = self.0.raft().metrics().learners.iter().find(|learner| learner.id == node) {
+            self.check_connections(learner).await?;
+        }
         self.0.raft().promote(node).await.map_err(|error| membership(&error))?;
         self.0.note(NoteOf::NodePromoted, name, "").await;
         Ok(pb::PromoteNodeResponse { voters: self.voters() })
@@ -221,6 +227,11 @@ impl Cluster {
         self.0.raft().remove(node).await.map_err(|error| membership(&error))?;
         self.0.note(NoteOf::NodeRemoved, name, "").await;
         Ok(pb::RemoveNodeResponse { voters: self.voters() })
+    }
+
+    async fn check_connections(&self, joining: &Member) -> Result<(), Status> {
+        let checked = self.0.raft().check_connections(joining).await;
+        checked.map_err(|broken| Fault::not_applied(Reason::NodeNotFound, broken.to_string()).into())
     }
 
     /// A node that has just given the leadership away may hear of its successor a moment later.

@@ -15,22 +15,82 @@ use webpki::EndEntityCert;
 
 /// Names and addresses that certificates are made out to; `*.example.org` is every name right below example.org.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Names(Vec<String>);
+pub struct Names {
+    fixed: Vec<String>,
+    members: Members,
+}
+
+/// Whether the hosts of the cluster's current members count as well.
+#[derive(Clone, Default)]
+enum Members {
+    #[default]
+    Excluded,
+    /// They count once the node runs.
+    Wanted,
+    #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only a JobTracker has members"))]
+    From(Arc<dyn Fn() -> Vec<String> + Send + Sync>),
+}
+
+impl std::fmt::Debug for Members {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(if matches!(self, Members::Excluded) { "excluded" } else { "included" })
+    }
+}
+
+impl PartialEq for Members {
+    fn eq(&self, other: &Members) -> bool {
+        matches!(self, Members::Excluded) == matches!(other, Members::Excluded)
+    }
+}
+
+impl Eq for Members {}
 
 impl Names {
     /// Each with or without a port.
     pub fn of<'a>(names: impl IntoIterator<Item = &'a str>) -> Names {
         let bare = |text: &str| super::dial::host(text).to_ascii_lowercase();
-        Names(names.into_iter().map(bare).filter(|name| !name.is_empty()).collect())
+        let fixed = names.into_iter().map(bare).filter(|name| !name.is_empty()).collect();
+        Names { fixed, members: Members::Excluded }
+    }
+
+    /// Also accepts the hosts of the cluster's members, so that a node added later needs no restart of the others.
+    #[must_use]
+    pub fn and_members(self) -> Names {
+        Names { members: Members::Wanted, ..self }
+    }
+
+    /// Sets where [`Names::and_members`] gets the current peer addresses.
+    #[cfg(feature = "server")]
+    pub(crate) fn with_member_source(
+        self,
+        addresses: impl Fn() -> Vec<String> + Send + Sync + 'static,
+    ) -> Names {
+        match self.members {
+            Members::Excluded => self,
+            Members::Wanted | Members::From(_) => {
+                Names { members: Members::From(Arc::new(addresses)), ..self }
+            }
+        }
+    }
+
+    /// The names that are accepted now.
+    fn current(&self) -> Vec<String> {
+        let mut names = self.fixed.clone();
+        if let Members::From(addresses) = &self.members {
+            names.extend(Names::of(addresses().iter().map(String::as_str)).fixed);
+        }
+        names.sort();
+        names.dedup();
+        names
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.fixed.is_empty()
     }
 
     fn allow(&self, certificate: &CertificateDer<'_>) -> bool {
         let Ok(certificate) = EndEntityCert::try_from(certificate) else { return false };
-        self.0.iter().any(|name| match name.strip_prefix("*.") {
+        self.current().iter().any(|name| match name.strip_prefix("*.") {
             Some(above) => certificate.valid_dns_names().any(|shown| is_right_below(shown, above)),
             None => ServerName::try_from(name.as_str())
                 .is_ok_and(|name| certificate.verify_is_valid_for_subject_name(&name).is_ok()),
@@ -70,7 +130,7 @@ impl ClientCertVerifier for KnownPeers {
         if self.names.allow(shown) {
             return Ok(verified);
         }
-        let unknown = OtherError(Arc::new(Unknown(self.names.0.clone())));
+        let unknown = OtherError(Arc::new(Unknown(self.names.current())));
         Err(Error::InvalidCertificate(CertificateError::Other(unknown)))
     }
 

@@ -136,3 +136,46 @@ fn config_validate_loads_the_tls_files() {
     issue_for_servers_only(&processes, "n1");
     assert!(processes.succeed(&validate).contains("clientAuth"), "a single node gets only a warning");
 }
+
+/// Starts a cluster of two and a third node, each on a host of its own. Only the third has all hosts in its `--join`.
+#[cfg(target_os = "linux")]
+async fn cluster_and_newcomer(processes: &mut Processes, flags_of_n2: &str) -> (String, Node) {
+    let mut nodes = [node(processes, "n1", "127.0.0.1"), node(processes, "n2", "127.0.0.2")];
+    nodes[1].flags += flags_of_n2;
+    let reach = start_cluster(processes, &mut nodes).await;
+    let mut n3 = node(processes, "n3", "127.0.0.3");
+    n3.flags += &format!(" --join {},{},{}", nodes[0].peer, nodes[1].peer, n3.peer);
+    processes.start(&n3).await;
+    (reach, n3)
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_node_on_a_new_host_can_call_its_peers_and_lead() {
+    let mut processes = with_ca();
+    let (reach, n3) = cluster_and_newcomer(&mut processes, "").await;
+    processes.succeed(&format!("cluster add {} {reach}", n3.peer));
+    processes.succeed(&format!("cluster promote n3 {reach}"));
+    processes
+        .until(|processes| {
+            let directions = findings(processes, &reach, "connection");
+            directions.len() == 6 && directions.iter().all(|direction| direction["state"] == "ok")
+        })
+        .await;
+    processes
+        .until(|processes| {
+            processes.run(&format!("cluster transfer-leader --to n3 {reach}")).status.success()
+        })
+        .await;
+    processes.succeed(&format!("job submit echo {reach}"));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn add_fails_with_the_reason_if_a_member_rejects_the_new_certificate() {
+    let mut processes = with_ca();
+    let (reach, n3) = cluster_and_newcomer(&mut processes, " --set tls.peer_names=127.0.0.1,127.0.0.2").await;
+    let reason = processes.fail(&format!("cluster add {} {reach}", n3.peer));
+    assert!(reason.contains("n3 cannot call n2") && reason.contains("tls.peer_names"), "{reason}");
+    assert_eq!(processes.rows(&format!("cluster status {reach}")).len(), 2);
+}

@@ -302,7 +302,7 @@ settings! {
         /// PEM file of the key for `tls.peer_cert_file`.
         peer_key_file: PathBuf = PathBuf::new(),
         /// Who is a JobTracker: names that its certificate is for, such as `n1.example` or `*.jobs.example`. Empty takes the hosts of
-        /// `node.join` and `node.advertise`.
+        /// `node.join`, `node.advertise` and the cluster's current members.
         peer_names: Vec<String> = Vec::new(),
     }
 
@@ -342,7 +342,7 @@ impl Config {
         let given = |path: &PathBuf| (!path.as_os_str().is_empty()).then(|| path.clone());
         let joined = node.join.iter().chain([&node.advertise]).map(String::as_str);
         let names = match tls.peer_names.is_empty() {
-            true => Names::of(joined),
+            true => Names::of(joined).and_members(),
             false => Names::of(tls.peer_names.iter().map(String::as_str)),
         };
         let files = Files { ca: given(&tls.ca_file), cert: given(&tls.cert_file), key: given(&tls.key_file) };

@@ -61,7 +61,8 @@ impl Certificates {
     /// Loads the certificates of a node that has just started, and checks the files until it stops.
     pub(super) fn start(tracker: &JobTracker, peer_dialer: Dialer) -> Result<Certificates, TlsError> {
         let options = tracker.options();
-        let names = options.tls.names.clone();
+        let raft = tracker.raft().clone();
+        let names = options.tls.names.clone().with_member_source(move || raft.peer_addresses());
         let address = Some(tracker.node().peer_addr.clone());
         let certificates = Certificates::load(options, peer_dialer, address, names, tracker.refusals())?;
         if let Some(problem) = certificates.peer_status().and_then(|status| status.problem) {

@@ -135,6 +135,29 @@ pub struct HandshakeResponse {
     #[prost(uint32, tag = "7")]
     pub feature_level_max: u32,
 }
+/// See PeerService.Probe.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProbeRequest {
+    /// Peer addresses of nodes that are about to call. Their certificates are accepted for a minute, like those of members.
+    #[prost(string, repeated, tag = "1")]
+    pub expect: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Peer addresses to call now over new connections, by node id.
+    #[prost(btree_map = "uint64, string", tag = "2")]
+    pub call: ::prost::alloc::collections::BTreeMap<u64, ::prost::alloc::string::String>,
+}
+/// See PeerService.Probe.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProbeResponse {
+    /// The responding node's wall clock, milliseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub wall_ms: u64,
+    /// The reason for each call that failed, by node id.
+    #[prost(btree_map = "uint64, string", tag = "2")]
+    pub failures: ::prost::alloc::collections::BTreeMap<
+        u64,
+        ::prost::alloc::string::String,
+    >,
+}
 /// Entries after a place in the log.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendRequest {
@@ -780,6 +803,27 @@ pub mod peer_service_client {
                 );
             crate::wire::unary::ask(&mut self.inner, req, path).await
         }
+        /// Tests the connections to and from a node that is about to join.
+        pub async fn probe(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ProbeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ProbeResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/Probe",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.internal.v1.PeerService", "Probe"));
+            crate::wire::unary::ask(&mut self.inner, req, path).await
+        }
         /// One append, for heartbeats: they have a connection of their own.
         pub async fn append(
             &mut self,
@@ -1106,6 +1150,11 @@ pub mod peer_service_server {
             tonic::Response<super::HandshakeResponse>,
             tonic::Status,
         >;
+        /// Tests the connections to and from a node that is about to join.
+        async fn probe(
+            &self,
+            request: tonic::Request<super::ProbeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ProbeResponse>, tonic::Status>;
         /// One append, for heartbeats: they have a connection of their own.
         async fn append(
             &self,
@@ -1307,6 +1356,49 @@ pub mod peer_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::wire::unary::Method::new(HandshakeSvc(inner));
+                        let codec = crate::wire::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.internal.v1.PeerService/Probe" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProbeSvc<T: PeerService>(pub Arc<T>);
+                    impl<T: PeerService> tonic::server::UnaryService<super::ProbeRequest>
+                    for ProbeSvc<T> {
+                        type Response = super::ProbeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ProbeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PeerService>::probe(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::wire::unary::Method::new(ProbeSvc(inner));
                         let codec = crate::wire::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
