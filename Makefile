@@ -25,6 +25,11 @@ HURT = $(CARGO_TARGET_DIR)/hurt
 # What a commit's runs draw from; each commit has its own.
 SEED ?= $(shell printf '%d' "0x$$(git rev-parse --short=6 HEAD 2>/dev/null || echo 1)")
 
+# The commit that the binary reports. Only src/main.rs reads it, so a new commit does not recompile the library.
+ifndef RAFTSMAN_COMMIT
+export RAFTSMAN_COMMIT := $(shell git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev/null)
+endif
+
 # Each cargo finds out itself how many jobs it may have.
 unexport MAKEFLAGS
 

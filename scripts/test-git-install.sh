@@ -48,8 +48,9 @@ RUST
 }
 
 binary() {
-    "$root/scripts/cargo-for-tests.sh" install --quiet --git "$url" --rev "$revision" raftsman --features server --locked --root "$work"
+    env -u RAFTSMAN_COMMIT "$root/scripts/cargo-for-tests.sh" install --quiet --git "$url" --rev "$revision" raftsman --features server --locked --root "$work"
     "$work/bin/raftsman" dev --once --port 0
+    "$work/bin/raftsman" version -o json | grep -q "\"commit\": \"${revision:0:7}\"" || { echo "it does not report commit $revision" >&2; return 1; }
 }
 
 case ${1:-} in

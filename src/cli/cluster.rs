@@ -5,12 +5,12 @@ use std::io::{self, BufRead as _, IsTerminal as _};
 use clap::Subcommand;
 use serde_json::json;
 
-use super::Global;
 use super::connect::{cluster, named};
 use super::failure::{Failure, Outcome};
 use super::json::{self, Shown};
 use super::limits::LimitsCommand;
 use super::output::{Column, Format, Row, Shape, column, say, wide};
+use super::{Global, builds};
 use crate::client::ClientError;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 use crate::wire::{Reason, pb};
@@ -129,7 +129,7 @@ enum Verb {
     },
 }
 
-const COLUMNS: [Column; 15] = [
+const COLUMNS: [Column; 16] = [
     column("NAME"),
     column("ROLE"),
     column("STATE"),
@@ -145,6 +145,7 @@ const COLUMNS: [Column; 15] = [
     wide("SNAPSHOT"),
     wide("VERSION"),
     wide("FEATURE_LEVEL_MAX"),
+    wide("BUILD_COMMIT"),
 ];
 
 impl ClusterCommand {
@@ -200,6 +201,7 @@ async fn status(global: &Global) -> Outcome {
     let client = global.connect.client().await?;
     let call = async |via, request| cluster(via).status(request).await;
     let mut status = client.read(pb::StatusRequest {}, call).await?;
+    builds::complete(&global.connect, &mut status).await;
     status.nodes.sort_by_key(|node| (node.role() != pb::NodeRole::Leader, node.name.clone()));
     if matches!(global.output, Format::Table | Format::Wide) {
         say(match (status.cluster_id.as_str(), status.leader_id.as_str()) {
@@ -207,6 +209,10 @@ async fn status(global: &Global) -> Outcome {
             (id, "") => format!("cluster {id}, term {}: NO LEADER is known", status.term),
             (id, _) => format!("cluster {id}, term {}, time {}", status.term, json::time(status.time)),
         });
+        let builds = builds::describe(&status.nodes);
+        if builds.len() > 1 {
+            say(format!("the members run different builds: {}", builds.join("; ")));
+        }
     }
     if let Some(level) = upgradable(&status) {
         say(format!(
@@ -245,6 +251,7 @@ fn row(node: &pb::ClusterNode) -> Row<Shown> {
             node.snapshot_index.to_string(),
             node.version.clone(),
             node.feature_level_max.to_string(),
+            node.build_commit.clone(),
         ],
         json: json::shown(node),
     }

@@ -2,17 +2,16 @@
 
 mod connections;
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::Global;
 use super::connect::{cluster, nodes};
 use super::failure::{Failure, Outcome};
 use super::fetch;
 use super::output::{Column, Row, Shape, column};
+use super::{Global, builds};
 use crate::jobtracker::backup::{LookError, Stopped, look_at_stopped};
 use crate::wire::pb::access_service_client::AccessServiceClient;
 use crate::wire::pb::alarm_service_client::AlarmServiceClient;
@@ -104,7 +103,8 @@ fn row(finding: &Finding) -> Row {
 async fn running(global: &Global) -> Result<Vec<Finding>, Failure> {
     let client = global.connect.client().await?;
     let ask = async |via, request| cluster(via).status(request).await;
-    let status = client.read(pb::StatusRequest {}, ask).await?;
+    let mut status = client.read(pb::StatusRequest {}, ask).await?;
+    builds::complete(&global.connect, &mut status).await;
     let mut findings = of_cluster(&status);
     let mut views = Vec::new();
     for node in status.nodes.iter().filter(|node| node.health() == pb::NodeHealth::Up) {
@@ -177,14 +177,12 @@ fn of_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
             ),
         });
     }
-    let up = status.nodes.iter().filter(|node| !node.version.is_empty());
-    let versions: BTreeSet<&str> = up.map(|node| node.version.as_str()).collect();
-    let found = versions.iter().copied().collect::<Vec<_>>().join(", ");
+    let builds = builds::describe(&status.nodes);
     findings.push(Finding::of(
-        versions.len() <= 1,
+        builds.len() <= 1,
         "releases",
         "",
-        found,
+        builds.join("; "),
         "complete the upgrade, or go back",
     ));
     findings
@@ -342,7 +340,7 @@ mod tests {
             node | n1 | ok | it answers, 0 entries behind
             node | n2 | wrong | it answers, 20000 entries behind
             node | n3 | wrong | it does not answer
-            releases |  | wrong | 0.1.0, 0.2.0
+            releases |  | wrong | 0.1.0 (commit not reported, feature level 1) on n1; 0.2.0 (commit not reported, feature level 1) on n2
             disk | n1 | wrong | 12 % free
             clocks | n1 | wrong | 1.500 s from the majority's at most
             certificate | n1 | wrong | its certificate counts for 13 days

@@ -9,6 +9,7 @@ mod arguments;
 mod audit;
 #[cfg(feature = "server")]
 mod auth;
+mod builds;
 #[cfg(feature = "server")]
 mod check;
 mod cluster;

@@ -4,9 +4,10 @@ use serde_json::json;
 
 use super::Global;
 use super::failure::Outcome;
-use super::output::{Row, Shape, column};
+use super::output::{Row, Shape, column, wide};
+use crate::domain::build_commit;
 
-/// Print the version of this binary
+/// Print the version of this binary; -o wide adds its commit
 ///
 /// Example:
 ///   raftsman version
@@ -16,9 +17,12 @@ pub(super) struct Version {}
 
 impl Version {
     pub(super) fn run(self, global: &Global) -> Outcome {
-        let version = env!("CARGO_PKG_VERSION");
-        let row =
-            Row { id: version.into(), cells: vec![version.into()], json: json!({ "version": version }) };
-        Ok(global.output().print(Shape::One, &[column("VERSION")], &[row])?)
+        let (version, commit) = (env!("CARGO_PKG_VERSION"), build_commit());
+        let row = Row {
+            id: version.into(),
+            cells: vec![version.into(), commit.into()],
+            json: json!({ "version": version, "commit": commit }),
+        };
+        Ok(global.output().print(Shape::One, &[column("VERSION"), wide("COMMIT")], &[row])?)
     }
 }

@@ -9,7 +9,7 @@ use openraft::{Instant as _, ServerState};
 use super::error::Member;
 use super::forward::Digest;
 use super::pb;
-use crate::domain::Timestamp;
+use crate::domain::{Timestamp, build_commit};
 use crate::machine::level;
 use crate::store::{LogId, Membership, NodeId, Types};
 
@@ -62,6 +62,8 @@ pub struct PeerStatus {
     pub disk_low: bool,
     pub digest: Digest,
     pub version: String,
+    /// Empty from releases that do not report it.
+    pub build_commit: String,
     /// The highest feature level that its binary knows.
     pub feature_level_max: u32,
     pub uptime: Duration,
@@ -142,6 +144,7 @@ impl NodeMetrics {
             digest_index: digest.index,
             admin_secret_hash: Default::default(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            build_commit: build_commit().to_owned(),
             uptime_ms: u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX),
             feature_level_max: level::NEWEST,
         }
@@ -180,6 +183,7 @@ impl From<pb::PeerStatusResponse> for PeerStatus {
             disk_low: status.disk_low,
             digest: Digest { index: status.digest_index, value: status.digest },
             version: status.version,
+            build_commit: status.build_commit,
             feature_level_max: status.feature_level_max.max(level::FIRST),
             uptime: Duration::from_millis(status.uptime_ms),
             wall: Timestamp::from_millis(status.wall_ms),

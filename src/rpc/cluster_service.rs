@@ -13,7 +13,7 @@ use super::asked::Asked;
 use super::leadership_service::address;
 use super::relay::{self, relayed};
 use super::{init, limits, log_export, own_acts, snapshot, upgrade};
-use crate::domain::Millis;
+use crate::domain::{Millis, build_commit};
 use crate::jobtracker::JobTracker;
 use crate::machine::audit::NoteOf;
 use crate::machine::{Machine, level};
@@ -268,6 +268,7 @@ impl Cluster {
                 applied_index: metrics.applied_index,
                 snapshot_index: metrics.snapshot_index,
                 version: env!("CARGO_PKG_VERSION").into(),
+                build_commit: build_commit().into(),
                 uptime: Some(duration(Millis::from(self.0.uptime()))),
                 feature_level_max: level::NEWEST,
                 ..base
@@ -406,6 +407,7 @@ fn answered(base: pb::ClusterNode, status: &PeerStatus, learner: bool) -> pb::Cl
         applied_index: status.applied_index,
         snapshot_index: status.snapshot_index,
         version: status.version.clone(),
+        build_commit: status.build_commit.clone(),
         uptime: Some(duration(Millis::from(status.uptime))),
         feature_level_max: status.feature_level_max,
         ..base

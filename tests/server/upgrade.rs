@@ -20,6 +20,10 @@ async fn a_finished_upgrade_lets_the_next_leader_know_what_was_done() {
     let status = client.status(pb::StatusRequest {}).await.expect("it answers").into_inner();
     assert_eq!(status.feature_level, 1, "an older JobTracker can join");
     assert!(status.nodes.iter().all(|node| node.feature_level_max == NEWEST), "{status:?}");
+    assert!(
+        status.nodes.iter().all(|node| node.build_commit == raftsman::domain::build_commit()),
+        "{status:?}"
+    );
 
     for already in [false, true] {
         let finished = client.finish_upgrade(pb::FinishUpgradeRequest {}).await.expect("all know it");

@@ -565,6 +565,9 @@ pub struct PeerStatusResponse {
     /// Of its binary.
     #[prost(string, tag = "12")]
     pub version: ::prost::alloc::string::String,
+    /// The commit of its binary; empty from releases that do not report it.
+    #[prost(string, tag = "21")]
+    pub build_commit: ::prost::alloc::string::String,
     /// Since its start.
     #[prost(uint64, tag = "13")]
     pub uptime_ms: u64,

@@ -6892,6 +6892,10 @@ pub struct ClusterNode {
     /// Of its binary.
     #[prost(string, tag = "13")]
     pub version: ::prost::alloc::string::String,
+    /// The abbreviated commit of its binary, or `unknown`. Empty if it, or the answering JobTracker, runs a release that does not
+    /// report commits.
+    #[prost(string, tag = "21")]
+    pub build_commit: ::prost::alloc::string::String,
     /// The network round trip from the answering JobTracker to this voter; absent until it has been measured.
     #[prost(message, optional, tag = "20")]
     pub round_trip: ::core::option::Option<::prost_types::Duration>,
