@@ -6,7 +6,7 @@
 use jiff::Timestamp as Instant;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
-use crate::domain::FieldError;
+use crate::domain::{FieldError, edit_distance};
 
 /// Further than any clock is ahead of UTC: jiff allows 25:59:59.
 pub(super) const OFFSET_SECONDS_MAX: i64 = 26 * 3600;
@@ -52,26 +52,11 @@ fn nearest(name: &str) -> Option<String> {
     let city = known().find(|zone| zone.to_lowercase().rsplit('/').next() == Some(wanted.as_str()));
     city.or_else(|| {
         known()
-            .map(|zone| (mistakes(&wanted, &zone.to_lowercase()), zone))
+            .map(|zone| (edit_distance(&wanted, &zone.to_lowercase()), zone))
             .min()
             .filter(|(mistakes, _)| mistakes * LETTERS_PER_MISTAKE <= wanted.len())
             .map(|(_, zone)| zone)
     })
-}
-
-/// The edit distance of two words.
-fn mistakes(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, left) in a.bytes().enumerate() {
-        let mut diagonal = i;
-        row[0] = i + 1;
-        for (j, right) in b.bytes().enumerate() {
-            let changed = diagonal + usize::from(left != right);
-            diagonal = row[j + 1];
-            row[j + 1] = changed.min(diagonal + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
 }
 
 /// A time in which the clocks of a zone do not change.

@@ -19,6 +19,7 @@ mod redact;
 mod retry;
 mod schedule;
 mod secret_params;
+mod spelling;
 mod time;
 
 pub use access::{Right, Role, Scope};
@@ -38,4 +39,5 @@ pub use redact::{id_of_token, redact_tokens};
 pub use retry::{Backoff, RetryPolicy};
 pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
 pub use secret_params::SecretParams;
+pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};
