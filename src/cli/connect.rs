@@ -42,7 +42,7 @@ pub(super) struct Connect {
     /// Whether to speak TLS: off, prefer or require; required if an address begins with https:// or a file is given
     #[arg(long, global = true, env = "RAFTSMAN_TLS", hide_env_values = true, value_parser = link::mode, value_name = "MODE")]
     pub(super) tls: Option<Mode>,
-    /// The authorities that are trusted, by `tasktracker run` for its URL too, in PEM; else those of this system
+    /// Trusted CAs, in PEM. Default: the system's. The http runner trusts both for its URL
     #[arg(long, global = true, env = "RAFTSMAN_CA_FILE", hide_env_values = true, value_name = "FILE")]
     pub(super) ca_file: Option<PathBuf>,
     /// The file with your token, if the cluster asks who calls; or RAFTSMAN_TOKEN has the token itself

@@ -11,7 +11,7 @@ use super::level::Level;
 use super::logging::{self, Style};
 use super::stop::told_to_stop;
 use super::{Global, hold, node};
-use crate::domain::Millis;
+use crate::domain::{FieldError, Millis};
 use crate::tasktracker;
 use crate::tasktracker::{
     ExitCodes, HttpRunner, RawRunner, ShellRunner, TaskTracker, TaskTrackerBuilder, Thresholds,
@@ -73,6 +73,9 @@ struct Run {
     /// http: where to post
     #[arg(long, value_name = "URL")]
     url: Option<String>,
+    /// http: trust only the CAs in this PEM file for an https --url. Default: the system's CAs and those of --ca-file
+    #[arg(long, env = "RAFTSMAN_URL_CA_FILE", hide_env_values = true, value_name = "FILE")]
+    url_ca_file: Option<PathBuf>,
     /// Only jobs of this kind; can be given many times. Else jobs of any kind
     #[arg(long = "kind", value_name = "KIND")]
     kinds: Vec<String>,
@@ -215,7 +218,9 @@ impl Run {
     /// Authorities may be given for the URL alone, and then the JobTrackers need not speak TLS.
     fn connect(&self, global: &Global) -> Connect {
         let mut connect = global.connect.clone();
-        let maybe_for_url = self.url.as_deref().is_some_and(is_https) && connect.ca_file.is_some();
+        let maybe_for_url = self.url.as_deref().is_some_and(is_https)
+            && connect.ca_file.is_some()
+            && self.url_ca_file.is_none();
         if maybe_for_url && !connect.addr.contains("https://") {
             connect.tls = connect.tls.or(Some(Mode::Prefer));
         }
@@ -276,9 +281,11 @@ impl Run {
             return Err(Failure::usage("--command", "is of the shell runner; give --url"));
         }
         let url = self.url.as_deref().ok_or_else(|| Failure::usage("--url", "is missing: where to post"))?;
-        Ok(match ca_file {
-            Some(ca_file) if is_https(url) => HttpRunner::with_ca_file(url, ca_file)?,
-            Some(_) | None => HttpRunner::new(url)?,
+        Ok(match (&self.url_ca_file, ca_file) {
+            (Some(own), _) if is_https(url) => HttpRunner::with_ca_file(url, own)
+                .map_err(|invalid| FieldError { field: "url_ca_file".into(), ..invalid })?,
+            (None, Some(shared)) if is_https(url) => HttpRunner::with_extra_ca_file(url, shared)?,
+            _ => HttpRunner::new(url)?,
         })
     }
 }

@@ -17,6 +17,9 @@ pub(crate) enum Trust {
     System,
     /// The certificates of a PEM file, and no others.
     File(PathBuf),
+    /// The system's certificates, if it has any, and those of a PEM file.
+    #[cfg(feature = "cli")]
+    SystemAndFile(PathBuf),
 }
 
 pub(crate) fn provider() -> Arc<CryptoProvider> {
@@ -44,6 +47,12 @@ pub(crate) fn roots(trust: &Trust) -> Result<RootCertStore, TlsError> {
             Ok(roots)
         }
         Trust::File(path) => read(path),
+        #[cfg(feature = "cli")]
+        Trust::SystemAndFile(path) => {
+            let mut roots = read(path)?;
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            Ok(roots)
+        }
     }
 }
 

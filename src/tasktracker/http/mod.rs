@@ -43,11 +43,23 @@ impl HttpRunner {
     /// # Errors
     /// If `url` is not an `https://` URL, or the file holds no certificates.
     pub fn with_ca_file(url: &str, ca_file: &Path) -> Result<HttpRunner, FieldError> {
+        HttpRunner::over_https(url, &Trust::File(ca_file.to_owned()))
+    }
+
+    /// Trusts the certificates of a PEM file in addition to the system's.
+    ///
+    /// # Errors
+    /// If `url` is not an `https://` URL, or the file holds no certificates.
+    pub fn with_extra_ca_file(url: &str, ca_file: &Path) -> Result<HttpRunner, FieldError> {
+        HttpRunner::over_https(url, &Trust::SystemAndFile(ca_file.to_owned()))
+    }
+
+    fn over_https(url: &str, trust: &Trust) -> Result<HttpRunner, FieldError> {
         let url = read(url)?;
         if url.scheme() != "https" {
             return Err(FieldError::new("ca_file", "is for https, and the URL is not"));
         }
-        HttpRunner::trusting(&Trust::File(ca_file.to_owned()), url)
+        HttpRunner::trusting(trust, url)
             .map_err(|error| FieldError::new("ca_file", format!("is of no use: {error:#}")))
     }
 
