@@ -8,62 +8,106 @@
 pub mod otlp;
 mod runs;
 mod send;
+mod settings;
+
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 
 use super::{JobTracker, LogTailError};
 use crate::domain::RunId;
-use crate::machine::{Command, Rows};
+use crate::machine::{Command, Machine, Rows};
 use crate::store::AppliedEntry;
 
 pub use runs::Parent;
+use settings::Settings;
 
-/// Spans that may wait to be sent.
-const WAITING_MAX: usize = 10_000;
+/// After a stop begins, entries that are in flight get this long to be applied and exported.
+const LINGER: Duration = Duration::from_millis(250);
+/// How long a stop waits for the last spans to be sent.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Tells of runs until the node stops; where no endpoint is set there is nothing to do.
+/// Exports runs until the node stops, if an endpoint is set.
 pub(super) fn start(tracker: &JobTracker) {
-    let endpoint = tracker.options().otlp_endpoint.clone();
-    if endpoint.is_empty() {
+    let variable = |name: &str| std::env::var(name).ok();
+    let Some(settings) = Settings::read(&tracker.options().otlp_endpoint, tracker.name(), &variable) else {
         return;
-    }
-    let (spans, waiting) = mpsc::channel(WAITING_MAX);
-    tokio::spawn(send::send(endpoint, tracker.name().to_owned(), waiting));
-    let tracker = tracker.clone();
+    };
+    let (tracker, delays_shutdown) = (tracker.clone(), tracker.answering());
     tokio::spawn(async move {
-        if let Err(error) = follow(&tracker, &spans).await
-            && !tracker.stopping().is_cancelled()
-        {
-            tracing::warn!(%error, "no more traces are told");
+        let (spans, waiting) = mpsc::channel(settings.queue_max);
+        let following = async {
+            if let Err(error) = follow(&tracker, spans).await
+                && !tracker.stopping().is_cancelled()
+            {
+                tracing::warn!(%error, "trace export has stopped");
+            }
+        };
+        let flush_timeout = async {
+            tracker.stopping().cancelled().await;
+            tokio::time::sleep(FLUSH_TIMEOUT).await;
+        };
+        tokio::select! {
+            _ = futures_util::future::join(following, send::send(&settings, waiting)) => {}
+            () = flush_timeout => tracing::warn!("stopping before the last spans could be exported"),
         }
+        drop(delays_shutdown);
     });
 }
 
-async fn follow(tracker: &JobTracker, spans: &mpsc::Sender<otlp::Span>) -> Result<(), LogTailError> {
-    let mut tail = tracker.tail_log(tracker.raft().metrics().applied_index + 1, true)?;
-    let mut dropped = 0_u64;
-    while let Some(applied) = tail.next().await? {
-        if tracker.leader().is_none() {
-            continue;
+/// Queues the spans of runs that end while this node leads. Returns once the node stops and all applied entries are done.
+async fn follow(tracker: &JobTracker, spans: mpsc::Sender<otlp::Span>) -> Result<(), LogTailError> {
+    let mut seen = tracker.raft().metrics().applied_index;
+    let mut tail = tracker.tail_log(seen + 1, true)?;
+    let mut queue = Queue { spans, dropped: 0 };
+    // A stopping leader hands its leadership over at once, and still has to export what it applied.
+    let mut leads = false;
+    while let Some(next) = tracker.stopping().run_until_cancelled(tail.next()).await {
+        let Some(applied) = next? else { return Ok(()) };
+        seen = applied.log_id.index;
+        leads = tracker.leader().is_some() || (leads && tracker.stopping().is_cancelled());
+        if leads {
+            queue.add(tracker, &applied).await?;
         }
-        let runs = ended(&applied);
+    }
+    if leads || tracker.leader().is_some() {
+        tokio::time::sleep(LINGER).await;
+        let last = tracker.look(Machine::applied_index);
+        while seen < last
+            && let Some(applied) = tail.next().await?
+        {
+            seen = applied.log_id.index;
+            queue.add(tracker, &applied).await?;
+        }
+    }
+    Ok(())
+}
+
+struct Queue {
+    spans: mpsc::Sender<otlp::Span>,
+    dropped: u64,
+}
+
+impl Queue {
+    async fn add(&mut self, tracker: &JobTracker, applied: &AppliedEntry) -> Result<(), LogTailError> {
+        let runs = ended(applied);
         if runs.is_empty() {
-            continue;
+            return Ok(());
         }
         let read = |rows: &Rows<'_>, ()| -> Result<Vec<otlp::Span>, _> {
             let told = runs.iter().map(|run| runs::spans(rows, *run)).collect::<Result<Vec<_>, _>>()?;
             Ok(told.into_iter().flatten().collect())
         };
         for span in tracker.read_rows(|_| (), read).await.map_err(LogTailError::Tables)? {
-            if spans.try_send(span).is_err() {
-                dropped += 1;
-                if dropped.is_power_of_two() {
-                    tracing::warn!(dropped, "the receiver of traces does not keep up");
+            if self.spans.try_send(span).is_err() {
+                self.dropped += 1;
+                if self.dropped.is_power_of_two() {
+                    tracing::warn!(dropped = self.dropped, "the receiver of traces does not keep up");
                 }
             }
         }
+        Ok(())
     }
-    Ok(())
 }
 
 /// The runs that ended by an entry. Of one that was applied before anybody asked, those that have a result.

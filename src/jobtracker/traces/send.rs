@@ -1,46 +1,45 @@
 //! Sends spans in batches, over OTLP/HTTP with protobuf.
+//!
+//! As the OTLP specification requires, only connection errors and the statuses 429, 502, 503 and 504 are retried, with
+//! exponential backoff and jitter, and not before the time in `Retry-After`.
 
+use std::io::Write as _;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, anyhow};
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use prost::Message as _;
-use reqwest::Url;
-use reqwest::header::CONTENT_TYPE;
+use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
+use reqwest::{Client, Response};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, timeout_at};
 
-use super::otlp::{Resource, ResourceSpans, ScopeSpans, Span, Traces, attribute};
-use crate::http_client::{Proxies, Trust, client};
+use super::otlp::{self, Resource, ResourceSpans, ScopeSpans, Span, Traces, attribute};
+use super::settings::Settings;
+use crate::domain::{Clock as _, SystemClock};
+use crate::http_client::{Proxies, client};
 
-const BATCH_MAX: usize = 512;
-/// How long the first span of a batch waits for others.
-const GATHER_FOR: Duration = Duration::from_secs(1);
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
-/// A batch is tried so often, each time after a longer rest.
-const TRIES: u32 = 3;
+const RETRYABLE_STATUSES: [u16; 4] = [429, 502, 503, 504];
+const BACKOFF_FIRST: Duration = Duration::from_millis(500);
+const BACKOFF_MAX: Duration = Duration::from_secs(8);
+/// A response holds at most a count and a message.
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
-/// Until nobody has any more spans.
-pub(super) async fn send(endpoint: String, node: String, mut waiting: Receiver<Span>) {
+/// Runs until the channel is closed and empty. Closing it sends the last batch at once.
+pub(super) async fn send(settings: &Settings, mut waiting: Receiver<Span>) {
     let mut failed = 0_u64;
     while let Some(first) = waiting.recv().await {
-        let until = Instant::now() + GATHER_FOR;
+        let until = Instant::now() + settings.batch_delay;
         let mut spans = vec![first];
-        while spans.len() < BATCH_MAX
+        while spans.len() < settings.batch_max
             && let Ok(Some(span)) = timeout_at(until, waiting.recv()).await
         {
             spans.push(span);
         }
         let count = spans.len();
-        let body = body(&node, spans);
-        let mut sent = post(&endpoint, body.clone()).await;
-        for tried in 1..TRIES {
-            if sent.is_ok() {
-                break;
-            }
-            tokio::time::sleep(Duration::from_secs(1) * tried).await;
-            sent = post(&endpoint, body.clone()).await;
-        }
-        match sent {
+        match export(settings, body(settings, spans)).await {
             Ok(()) => failed = 0,
             Err(error) => {
                 failed += 1;
@@ -53,22 +52,75 @@ pub(super) async fn send(endpoint: String, node: String, mut waiting: Receiver<S
     }
 }
 
-fn body(node: &str, spans: Vec<Span>) -> Vec<u8> {
-    let attributes = vec![
-        attribute("service.name", "raftsman"),
-        attribute("service.version", env!("CARGO_PKG_VERSION")),
-        attribute("service.instance.id", node),
-    ];
+fn body(settings: &Settings, spans: Vec<Span>) -> Bytes {
+    let attributes = settings.resource.iter().map(|(key, value)| attribute(key, value.as_str())).collect();
     let scope_spans = vec![ScopeSpans { spans }];
     let resource_spans = vec![ResourceSpans { resource: Some(Resource { attributes }), scope_spans }];
-    Traces { resource_spans }.encode_to_vec()
+    let encoded = Traces { resource_spans }.encode_to_vec();
+    if !settings.gzip {
+        return encoded.into();
+    }
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+    gzip.write_all(&encoded).and_then(|()| gzip.finish()).expect("writing to memory cannot fail").into()
 }
 
-async fn post(endpoint: &str, body: Vec<u8>) -> anyhow::Result<()> {
-    let url = format!("{}/v1/traces", endpoint.trim_end_matches('/'));
-    let url: Url = url.parse().context("telemetry.otlp_endpoint is no URL")?;
-    let client = client(&url, &Trust::System, Proxies::Never)?.timeout(ANSWER_WITHIN).build()?;
-    let answer = client.post(url).header(CONTENT_TYPE, "application/x-protobuf").body(body).send().await?;
-    ensure!(answer.status().is_success(), "it answered {}", answer.status());
-    Ok(())
+async fn export(settings: &Settings, body: Bytes) -> anyhow::Result<()> {
+    let client = client(&settings.url, &settings.trust, Proxies::Never)?
+        .user_agent(concat!("raftsman/", env!("CARGO_PKG_VERSION")))
+        .timeout(settings.request_timeout.min(settings.export_timeout))
+        .build()?;
+    let deadline = Instant::now() + settings.export_timeout;
+    let mut backoff = BACKOFF_FIRST;
+    loop {
+        let (error, wait_min) = match post(&client, settings, body.clone()).await {
+            Ok(response) if response.status().is_success() => return check_accepted(response).await,
+            Ok(response) => {
+                let error = anyhow!("the receiver returned {}", response.status());
+                if !RETRYABLE_STATUSES.contains(&response.status().as_u16()) {
+                    return Err(error);
+                }
+                (error, retry_after(&response).unwrap_or_default())
+            }
+            // The URL may hold credentials.
+            Err(error) => (error.without_url().into(), Duration::ZERO),
+        };
+        let wait = wait_min.max(backoff.mul_f64(0.5 + fastrand::f64()));
+        if wait > deadline.saturating_duration_since(Instant::now()) {
+            return Err(error).context("no time is left for another retry");
+        }
+        tokio::time::sleep(wait).await;
+        backoff = BACKOFF_MAX.min(2 * backoff);
+    }
+}
+
+async fn post(client: &Client, settings: &Settings, body: Bytes) -> reqwest::Result<Response> {
+    let request = client.post(settings.url.clone()).header(CONTENT_TYPE, "application/x-protobuf");
+    let request = if settings.gzip { request.header(CONTENT_ENCODING, "gzip") } else { request };
+    request.headers(settings.headers.clone()).body(body).send().await
+}
+
+/// A partial success is reported and never retried.
+async fn check_accepted(mut response: Response) -> anyhow::Result<()> {
+    let mut body = Vec::new();
+    while body.len() < RESPONSE_BYTES_MAX
+        && let Ok(Some(chunk)) = response.chunk().await
+    {
+        body.extend_from_slice(&chunk);
+    }
+    match otlp::Response::decode(body.as_slice()).ok().and_then(|response| response.partial_success) {
+        Some(partial) if partial.rejected_spans > 0 => {
+            Err(anyhow!("the receiver rejected {} spans: {}", partial.rejected_spans, partial.error_message))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// `Retry-After` holds seconds or an HTTP date.
+fn retry_after(response: &Response) -> Option<Duration> {
+    let text = response.headers().get(RETRY_AFTER)?.to_str().ok()?;
+    text.parse().map(Duration::from_secs).ok().or_else(|| {
+        let date = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?;
+        let millis = u64::try_from(date.as_millisecond()).ok()?;
+        Some(Duration::from_millis(millis.saturating_sub(SystemClock.wall().as_millis())))
+    })
 }
