@@ -50,6 +50,10 @@ const PATHS: &[&str] = &[
     "submit_node_group",
 ];
 
+/// Paths that cannot change. A mask may name them with their current value, so that a job can be read and sent back.
+const FIXED_PATHS: &[&str] =
+    &["task_id", "on_conflict", "real_time", "trace", "trace.traceparent", "trace.tracestate"];
+
 pub(super) async fn update(
     tracker: &JobTracker,
     mut request: pb::UpdateRequest,
@@ -139,16 +143,14 @@ const TYPE_ADVICE: &str = "a job changes its type by being submitted again with 
 
 fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
     let unknown = |path: &String| {
-        let problem = match path.as_str() {
-            "task_id" => "is what the job is known by; submit another job".to_owned(),
-            "on_conflict" | "trace" => "is about the submit and cannot be changed later".to_owned(),
-            "real_time" => format!("would change the type of the job; {TYPE_ADVICE}"),
-            _ => format!("is no field that can be changed; those are {}", PATHS.join(", ")),
-        };
-        FieldError::new(format!("update_mask.{path}"), problem)
+        let problem = format!("is no field that can be changed; those are {}", PATHS.join(", "));
+        FieldError::new(format!("update_mask.{path:.64}"), problem)
     };
+    let is_unknown =
+        |path: &&String| !PATHS.contains(&path.as_str()) && !FIXED_PATHS.contains(&path.as_str());
+    // Each violation lists all paths, so their number is bounded.
     let wrong_paths: Vec<FieldError> =
-        named.iter().filter(|path| !PATHS.contains(&path.as_str())).map(unknown).collect();
+        named.iter().filter(is_unknown).take(PATHS.len()).map(unknown).collect();
     if !wrong_paths.is_empty() {
         return Err(wrong(wrong_paths));
     }
@@ -189,6 +191,9 @@ fn patch(
 
 /// Puts one field of `values` into the job.
 fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, is: JobType) -> Result<(), FieldError> {
+    if FIXED_PATHS.contains(&path) {
+        return check_unchanged(job, values, path);
+    }
     let missing = || FieldError::new(format!("job.{path}"), "is named in update_mask and not given");
     let wanted = match path.split('.').next().unwrap_or_default() {
         "trigger_time" | "trigger_delay" => Some(JobType::TriggerTime),
@@ -226,6 +231,20 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, is: JobType) -> Resu
         _ => return overlay_schedule(job, values, path).ok_or_else(missing),
     }
     Ok(())
+}
+
+fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), FieldError> {
+    let about_the_submit = "is about the submit and cannot be changed later";
+    let is_real_time = matches!(job.schedule, Some(pb::job::Schedule::RealTime(_)));
+    let (is_unchanged, problem) = match path {
+        "task_id" => {
+            (values.task_id == job.task_id, "is what the job is known by; submit another job".into())
+        }
+        "real_time" => (is_real_time, format!("would change the type of the job; {TYPE_ADVICE}")),
+        "on_conflict" => (values.on_conflict == job.on_conflict, about_the_submit.into()),
+        _ => (values.trace == job.trace, about_the_submit.into()),
+    };
+    if is_unchanged { Ok(()) } else { Err(FieldError::new(format!("update_mask.{path}"), problem)) }
 }
 
 /// `None` if the field's schedule was not given.
@@ -386,12 +405,19 @@ mod tests {
     }
 
     #[test]
-    fn unknown_paths_are_refused_by_name() {
-        let told = ["task_id", "trace", "nonsense", ""]
-            .map(|path| paths(vec![path.to_owned()]).expect_err("it cannot be changed").message().to_owned());
+    fn fields_that_cannot_change_are_rejected_if_they_differ() {
+        let values = pb::Job { trace: Some(pb::TraceContext::default()), ..pb::Job::default() };
         expect_test::expect![[r#"
             update_mask.task_id: is what the job is known by; submit another job
-            update_mask.trace: is about the submit and cannot be changed later
+            update_mask.trace: is about the submit and cannot be changed later"#]]
+        .assert_eq(&problems(values, &["task_id", "trace"]));
+    }
+
+    #[test]
+    fn unknown_paths_are_refused_by_name() {
+        let told = ["nonsense", ""]
+            .map(|path| paths(vec![path.to_owned()]).expect_err("it cannot be changed").message().to_owned());
+        expect_test::expect![[r#"
             update_mask.nonsense: is no field that can be changed; those are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group
             update_mask.: is no field that can be changed; those are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group"#]].assert_eq(&told.join("\n"));
     }
