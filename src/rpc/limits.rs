@@ -56,6 +56,8 @@ fn changed(old: Limits, changes: &[pb::LimitChange]) -> Result<Limits, Vec<Field
     for change in changes {
         match FIELDS.iter().find(|field| field.name == change.name) {
             Some(field) => field.set(&mut limits, change.value),
+            // Each violation lists all limits, so a few are enough.
+            None if unknown.len() >= 5 => break,
             None => {
                 let names: Vec<&str> = FIELDS.iter().map(|field| field.name).collect();
                 let problem = format!("{:?} is no limit; there are {}", change.name, names.join(", "));

@@ -91,7 +91,12 @@ pub(super) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     if request.job_ids.len() > IDS_MAX {
         problems.add("job_ids", format!("has {} ids; at most {IDS_MAX}", request.job_ids.len()));
     }
-    filter.ids = request.job_ids.iter().filter_map(|id| problems.take(parse_id("job_ids", id))).collect();
+    filter.ids = request
+        .job_ids
+        .iter()
+        .take(IDS_MAX)
+        .filter_map(|id| problems.take(parse_id("job_ids", id)))
+        .collect();
     for state in request.states() {
         match views::wanted_state(state) {
             Some(state) => filter.states.push(state),

@@ -11,7 +11,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
-use super::{Reason, pb};
+use super::{Reason, cut, pb};
 use crate::domain::{FieldError, redact_tokens};
 
 /// The domain of every ErrorInfo.
@@ -24,6 +24,10 @@ pub const OUTCOME_TRAILER: &str = "x-raftsman-outcome";
 pub const NOT_APPLIED: &str = "not-applied";
 /// The trailer of a call that was refused in the log, where nothing was changed: the index of its entry.
 pub const LOG_INDEX_TRAILER: &str = "x-raftsman-log-index";
+
+/// An error is copied several times on its way out, so its size must not grow with that of the request.
+const VIOLATIONS_MAX: usize = 100;
+const PROBLEM_BYTES_MAX: usize = 4096;
 
 /// Whether a mutating call that failed may have been done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,8 +66,9 @@ impl Fault {
 
     /// A request with wrong fields: refused before anything was done.
     pub fn wrong_fields(mut violations: Vec<FieldError>) -> Fault {
+        violations.truncate(VIOLATIONS_MAX);
         for violation in &mut violations {
-            violation.problem = redact_tokens(&violation.problem).into_owned();
+            violation.problem = cut(redact_tokens(&violation.problem).into_owned(), PROBLEM_BYTES_MAX);
         }
         let named: Vec<String> = violations.iter().map(ToString::to_string).collect();
         Fault { violations, ..Fault::not_applied(Reason::InvalidArgument, named.join("; ")) }
