@@ -1,10 +1,11 @@
-//! In front of each HTTP listener: what a browser may do there.
+//! In front of each HTTP listener: what a browser may do there, and how long a body may take.
 //!
 //! Nobody is asked who he is, so whoever reaches a port may use it; but a web page reaches the ports of everybody who opens
 //! it. So what a browser sends must be for a name of this place and from a page of this place, whatever it asks for: gRPC,
 //! commands, metrics. What comes from no browser passes as it is. This is also where it will be found out who calls. Not
 //! here: what is served, and how many connections there may be.
 
+mod body;
 mod browser;
 mod hosts;
 
@@ -12,10 +13,11 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 
+pub(crate) use body::run_with_body_timeout;
 pub(crate) use browser::Rights;
 pub(crate) use hosts::Hosts;
 
@@ -36,6 +38,14 @@ async fn guard(State(hosts): State<Arc<Hosts>>, mut request: Request, next: Next
             forbidden(&refused.to_string())
         }
     }
+}
+
+/// Whether a proxy passed the request on. Its connection then shows the proxy's address, so it is never trusted as local.
+pub(crate) fn is_forwarded(headers: &HeaderMap) -> bool {
+    headers.keys().any(|name| {
+        ["forwarded", "via", "x-real-ip"].contains(&name.as_str())
+            || name.as_str().starts_with("x-forwarded-")
+    })
 }
 
 fn forbidden(why: &str) -> Response {

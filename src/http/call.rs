@@ -1,15 +1,20 @@
 //! Calls of this process to its own gRPC services.
+//!
+//! The request message is produced lazily, when the service first reads its body. The services check the caller before that,
+//! so the body of a denied HTTP request is never read or parsed.
 
 use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
-use axum::http::uri::PathAndQuery;
-use axum::http::{Extensions, HeaderName};
-use prost::Message as _;
+use axum::http::{HeaderName, HeaderValue, Method, Request, Version};
+use futures_util::{TryFutureExt as _, stream};
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
-use tonic::client::Grpc;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::metadata::MetadataMap;
-use tonic::{Request, Status, Streaming};
+use tonic::codec::{DecodeBuf, Decoder};
+use tonic::codegen::Service as _;
+use tonic::{Code, Status, Streaming};
+
+use crate::wire::Fault;
 
 /// W3C's headers.
 static TRACE_CONTEXT: [HeaderName; 2] =
@@ -20,73 +25,37 @@ static TRACE_CONTEXT: [HeaderName; 2] =
 pub(super) struct Calls(pub(super) Router);
 
 impl Calls {
-    /// Of the head of a request counts what is known of the caller, and where he wants it traced.
-    pub(super) async fn unary(
-        &self,
+    /// Makes a call and returns its responses. The caller's identity and trace context are taken from `head`.
+    pub(super) async fn call(
+        mut self,
         call: &MethodDescriptor,
         head: Parts,
-        message: DynamicMessage,
-    ) -> Result<DynamicMessage, Status> {
+        frame: impl Future<Output = Result<Bytes, Fault>> + Send + 'static,
+    ) -> Result<Streaming<DynamicMessage>, Status> {
+        let mut request = Request::new(Body::from_stream(stream::once(frame.map_err(Status::from))));
+        let path = format!("/{}/{}", call.parent_service().full_name(), call.name());
+        *request.uri_mut() = path.parse().expect("names of protos are words");
+        *request.method_mut() = Method::POST;
+        *request.version_mut() = Version::HTTP_2;
         let traced =
             TRACE_CONTEXT.iter().filter_map(|name| Some((name.clone(), head.headers.get(name)?.clone())));
-        let metadata = MetadataMap::from_headers(traced.collect());
-        let request = Request::from_parts(metadata, head.extensions, message);
-        let answer = self.ready().await.unary(request, path(call), Described(call.output())).await?;
-        Ok(answer.into_inner())
-    }
-
-    pub(super) async fn stream(
-        &self,
-        call: &MethodDescriptor,
-        extensions: Extensions,
-        message: DynamicMessage,
-    ) -> Result<Streaming<DynamicMessage>, Status> {
-        let request = Request::from_parts(MetadataMap::new(), extensions, message);
-        let answers =
-            self.ready().await.server_streaming(request, path(call), Described(call.output())).await?;
-        Ok(answers.into_inner())
-    }
-
-    /// What a service may answer is its own matter; it is in memory anyway.
-    async fn ready(&self) -> Grpc<Router> {
-        let mut services = Grpc::new(self.0.clone()).max_decoding_message_size(usize::MAX);
-        let Ok(()) = services.ready().await;
-        services
+        request.headers_mut().extend(traced);
+        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+        *request.extensions_mut() = head.extensions;
+        // A router is always ready.
+        let Ok(response) = self.0.call(request).await;
+        let (head, body) = response.into_parts();
+        if let Some(status) = Status::from_header_map(&head.headers).filter(|it| it.code() != Code::Ok) {
+            return Err(status);
+        }
+        // A response needs no size limit here: it is in memory already.
+        Ok(Streaming::new_response(Described(call.output()), body, head.status, None, Some(usize::MAX)))
     }
 }
 
-fn path(call: &MethodDescriptor) -> PathAndQuery {
-    let path = format!("/{}/{}", call.parent_service().full_name(), call.name());
-    path.parse().expect("names of protos are words")
-}
-
-/// Messages of which only the descriptor is known: that of the answer.
-#[derive(Clone, Debug)]
+/// Decodes messages of which only the descriptor is known.
+#[derive(Debug)]
 struct Described(MessageDescriptor);
-
-impl Codec for Described {
-    type Encode = DynamicMessage;
-    type Decode = DynamicMessage;
-    type Encoder = Described;
-    type Decoder = Described;
-
-    fn encoder(&mut self) -> Described {
-        self.clone()
-    }
-
-    fn decoder(&mut self) -> Described {
-        self.clone()
-    }
-}
-
-impl Encoder for Described {
-    type Item = DynamicMessage;
-    type Error = Status;
-
-    fn encode(&mut self, message: DynamicMessage, into: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        message.encode(into).map_err(|error| Status::internal(error.to_string()))
-    }
-}
 
 impl Decoder for Described {
     type Item = DynamicMessage;

@@ -1,79 +1,151 @@
-//! A request as the message that its call takes: from the body, the query, two headers and the path, in this order.
+//! A request as the message that its call takes: from the body, the query, the headers and the path, in this order.
 
-use std::collections::BTreeMap;
-
-use axum::body::Body;
-use axum::http::header::CONTENT_TYPE;
-use axum::http::request::Parts;
+use axum::body::{Body, Bytes};
+use axum::http::HeaderMap;
+use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use futures_util::StreamExt as _;
+use prost::Message as _;
 use prost_reflect::{DynamicMessage, Kind, ReflectMessage as _, Value};
 use prost_types::FieldMask;
 use serde_json::value::RawValue;
+use tokio::sync::Semaphore;
 
 use super::events::PLACES;
+use super::preconditions;
 use super::rules::{Rule, Values};
 use crate::domain::FieldError;
-use crate::wire::json::{named, read, read_text_at};
+use crate::wire::json::{Members, PROTOCOL, named, read_request, read_text_at, request_members};
+use crate::wire::limits::{bytes_max, too_many_bytes};
 use crate::wire::{Fault, Reason};
 
 /// A request of 4 MiB, which is what a call takes, with room for how JSON writes it.
 const BODY_BYTES_MAX: usize = 12 << 20;
-/// Up to here a body that is too large is read to its end: who still sends hears no answer.
-const BODY_BYTES_DROPPED: usize = 64 << 20;
+/// A larger body is parsed on a blocking thread, so that it cannot delay Raft's heartbeats.
+const INLINE_BYTES_MAX: usize = 16 << 10;
+/// Large bodies that are parsed at a time, which bounds their CPU use and working memory.
+static PARSERS: Semaphore = Semaphore::const_new(4);
+/// Invalid query parameters that one error lists.
+const VIOLATIONS_MAX: usize = 100;
 
 /// By which a request is known when it comes again.
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// What a browser had last of a stream that broke.
 const LAST_EVENT_ID: &str = "last-event-id";
 
-pub(super) async fn message(
-    rule: &Rule,
-    values: Values,
-    head: &Parts,
-    body: Body,
-) -> Result<DynamicMessage, Fault> {
-    let mut message = DynamicMessage::new(rule.call.input());
-    if let Some(field) = &rule.body {
-        let body = whole(body).await?;
-        if !body.is_empty() {
-            only_json(head)?;
-            take_body(&mut message, field, &body).map_err(Fault::wrong_fields)?;
-        }
-    }
-    let query = head.uri.query().unwrap_or_default().as_bytes();
-    let query = form_urlencoded::parse(query).map(|(name, value)| (name.into_owned(), value.into_owned()));
-    let header = |name: &str, field: &str| {
-        let (first, _) = field.split_once('.').unwrap_or((field, ""));
-        message.descriptor().get_field_by_name(first)?;
-        let text = head.headers.get(name)?.to_str().unwrap_or("?");
-        Some((field.to_owned(), text.to_owned()))
-    };
-    let goes_on = PLACES.map(|place| header(LAST_EVENT_ID, place.of_request));
-    let headers = [header(IDEMPOTENCY_KEY, "idempotency.request_id")].into_iter().chain(goes_on);
-    let all = query.chain(headers.flatten()).chain(values);
-    let wrong: Vec<FieldError> =
-        all.filter_map(|(field, text)| read_text_at(&mut message, &field, &text).err()).collect();
-    if wrong.is_empty() { Ok(message) } else { Err(Fault::wrong_fields(wrong)) }
+/// A request whose body has not been read yet.
+pub(super) struct Unread {
+    pub(super) rule: &'static Rule,
+    /// The fields that the path holds.
+    pub(super) values: Values,
+    pub(super) query: String,
+    pub(super) headers: HeaderMap,
 }
 
-fn take_body(message: &mut DynamicMessage, field: &str, body: &[u8]) -> Result<(), Vec<FieldError>> {
-    let json: &RawValue = serde_json::from_slice(body)
-        .map_err(|wrong| vec![FieldError::new("body", format!("is no JSON: {wrong}"))])?;
-    if field == "*" {
-        read(message, json)?;
-        imply_mask(message, json);
-        return Ok(());
+impl Unread {
+    /// Reads the body and returns the request as one gRPC frame.
+    pub(super) async fn frame(self, body: Body) -> Result<Bytes, Fault> {
+        let body = if self.rule.body.is_some() { whole(&self.headers, body).await? } else { Vec::new() };
+        if body.len() <= INLINE_BYTES_MAX {
+            return self.encode(body);
+        }
+        let permit = PARSERS.acquire().await.expect("the semaphore is never closed");
+        let parsing = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            self.encode(body)
+        });
+        parsing.await.map_err(|error| Fault::not_applied(Reason::Internal, error.to_string()))?
     }
-    let inner = message.get_field_by_name_mut(field).and_then(Value::as_message_mut);
-    read(inner.expect("a test reads each rule"), json)
+
+    fn encode(self, body: Vec<u8>) -> Result<Bytes, Fault> {
+        let mut message = DynamicMessage::new(self.rule.call.input());
+        let bytes_max = bytes_max(&self.rule.call);
+        let mut lists = Vec::new();
+        if let Some(field) = self.rule.body.as_deref().filter(|_| !body.is_empty()) {
+            only_json(&self.headers)?;
+            lists = take_body(&mut message, field, &body, bytes_max)?;
+        }
+        drop(body);
+        self.take_parameters(&mut message)?;
+        let length = lists.len() + message.encoded_len();
+        if length > bytes_max {
+            return Err(too_many_bytes(bytes_max));
+        }
+        // The frame header: not compressed, and the length.
+        let mut frame = vec![0_u8];
+        frame.extend(u32::try_from(length).expect("the limit is smaller").to_be_bytes());
+        frame.reserve_exact(length);
+        frame.extend(lists);
+        message.encode_raw(&mut frame);
+        Ok(frame.into())
+    }
+
+    fn take_parameters(self, message: &mut DynamicMessage) -> Result<(), Fault> {
+        let query = form_urlencoded::parse(self.query.as_bytes());
+        let query = query.map(|(name, value)| (name.into_owned(), value.into_owned()));
+        let header = |name: &str, field: &str| {
+            let (first, _) = field.split_once('.').unwrap_or((field, ""));
+            message.descriptor().get_field_by_name(first)?;
+            let text = self.headers.get(name)?.to_str().unwrap_or("?");
+            Some((field.to_owned(), text.to_owned()))
+        };
+        let goes_on = PLACES.map(|place| header(LAST_EVENT_ID, place.of_request));
+        let revision = preconditions::expected_revision(self.rule, &self.headers)?;
+        let headers =
+            [header(IDEMPOTENCY_KEY, "idempotency.request_id"), revision].into_iter().chain(goes_on);
+        let all = query.chain(headers.flatten()).chain(self.values);
+        let wrong = all.filter_map(|(field, text)| read_text_at(message, &field, &text).err());
+        let wrong: Vec<FieldError> = wrong.take(VIOLATIONS_MAX).collect();
+        if wrong.is_empty() { Ok(()) } else { Err(Fault::wrong_fields(wrong)) }
+    }
+}
+
+/// Returns the encoded lists, as [`read_request`] does.
+fn take_body(
+    message: &mut DynamicMessage,
+    field: &str,
+    body: &[u8],
+    bytes_max: usize,
+) -> Result<Vec<u8>, Fault> {
+    let json: &RawValue = serde_json::from_slice(body).map_err(|wrong| {
+        Fault::wrong_fields(vec![FieldError::new("body", format!("is no JSON: {wrong}"))])
+    })?;
+    let mut members = request_members("body", json)?;
+    if field != "*" {
+        let inner = message.get_field_by_name_mut(field).and_then(Value::as_message_mut);
+        let inner = inner.expect("a test reads each rule");
+        let lists = read_request(inner, &members, bytes_max)?;
+        inner.merge(lists.as_slice()).expect("they were encoded with this descriptor");
+        return Ok(Vec::new());
+    }
+    if message.descriptor().name() == "UpdateRequest" {
+        unwrap_stored_job(&mut members)?;
+    }
+    let lists = read_request(message, &members, bytes_max)?;
+    imply_mask(message, &members);
+    Ok(lists)
+}
+
+/// Lets an update send back the whole response of a GET. `job.spec` is the job; output-only fields are ignored (AIP-203).
+fn unwrap_stored_job(request: &mut Members<'_>) -> Result<(), Fault> {
+    let Some(Ok(job)) = request.get("job").copied().map(|job| request_members("job", job)) else {
+        return Ok(());
+    };
+    let Some(spec) = job.get("spec").copied() else { return Ok(()) };
+    let stored = PROTOCOL.get_message_by_name("raftsman.v1.StoredJob").expect("it is in the protos");
+    if let Some(name) = job.keys().find(|name| stored.get_field_by_name(name).is_none()) {
+        let problem = format!("has {name:.64} beside spec; put the fields to change into job.spec");
+        return Err(Fault::wrong_fields(vec![FieldError::new("job", problem)]));
+    }
+    request.insert("job".into(), spec);
+    request.remove("read");
+    Ok(())
 }
 
 /// An update that does not say which fields change means those that it has (AIP-134), also the ones that it has as null.
-fn imply_mask(message: &mut DynamicMessage, json: &RawValue) {
+fn imply_mask(message: &mut DynamicMessage, given: &Members<'_>) {
     let field = |name| message.descriptor().get_field_by_name(name);
     let (Some(mask), Some(of)) = (field("update_mask"), field("job")) else { return };
     let Kind::Message(of) = of.kind() else { return };
-    let given: BTreeMap<String, &RawValue> = serde_json::from_str(json.get()).unwrap_or_default();
     if let Some(job) = given.get("job").filter(|_| !message.has_field(&mask)) {
         let paths = named(&of, job).into_iter().collect();
         let mask = message.get_field_mut(&mask).as_message_mut().expect("it is a mask");
@@ -82,8 +154,8 @@ fn imply_mask(message: &mut DynamicMessage, json: &RawValue) {
 }
 
 /// A page of anybody may send other types to anyone without asking first.
-fn only_json(head: &Parts) -> Result<(), Fault> {
-    let given = head.headers.get(CONTENT_TYPE).map(|value| value.to_str().unwrap_or("?"));
+fn only_json(headers: &HeaderMap) -> Result<(), Fault> {
+    let given = headers.get(CONTENT_TYPE).map(|value| value.to_str().unwrap_or("?"));
     let media_type = given.and_then(|given| given.split(';').next()).unwrap_or_default();
     if media_type.trim().eq_ignore_ascii_case("application/json") {
         return Ok(());
@@ -93,25 +165,26 @@ fn only_json(head: &Parts) -> Result<(), Fault> {
     Err(Fault::not_applied(Reason::MediaTypeUnsupported, text))
 }
 
-async fn whole(body: Body) -> Result<Vec<u8>, Fault> {
-    let (mut read, mut bytes) = (Vec::new(), 0);
+async fn whole(headers: &HeaderMap, body: Body) -> Result<Vec<u8>, Fault> {
+    let too_large = || {
+        let text = format!("the body is larger than {BODY_BYTES_MAX} bytes; send several smaller requests");
+        Fault::not_applied(Reason::RequestTooLarge, text)
+    };
+    let announced = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    let announced: usize = announced.unwrap_or(0);
+    if announced > BODY_BYTES_MAX {
+        return Err(too_large());
+    }
+    let mut read = Vec::with_capacity(announced);
     let mut pieces = body.into_data_stream();
     while let Some(piece) = pieces.next().await {
         let piece = piece.map_err(|error| {
             Fault::not_applied(Reason::InvalidArgument, format!("the body ended early: {error}"))
         })?;
-        bytes += piece.len();
-        if bytes <= BODY_BYTES_MAX {
-            read.extend_from_slice(&piece);
-        } else if bytes <= BODY_BYTES_DROPPED {
-            read = Vec::new();
-        } else {
-            break;
+        if read.len() + piece.len() > BODY_BYTES_MAX {
+            return Err(too_large());
         }
-    }
-    if bytes > BODY_BYTES_MAX {
-        let text = format!("the body is larger than {BODY_BYTES_MAX} bytes");
-        return Err(Fault::not_applied(Reason::RequestTooLarge, text));
+        read.extend_from_slice(&piece);
     }
     Ok(read)
 }

@@ -11,6 +11,8 @@ use tonic::server::NamedService;
 use super::connection::Origin;
 use super::places::{Call, Use};
 
+const HEALTH_WATCH: &str = "/grpc.health.v1.Health/Watch";
+
 /// A service whose calls are counted, if it is served on a [`Connection`](super::Connection).
 #[derive(Clone, Debug)]
 pub struct Counted<S>(pub S);
@@ -33,7 +35,9 @@ where
     }
 
     fn call(&mut self, request: http::Request<Asked>) -> Self::Future {
-        let call = request.extensions().get::<Origin>().map(|origin| Use::begin(&origin.using));
+        // Anyone may watch the health service forever, so that stream must not protect its connection from eviction.
+        let origin = request.extensions().get::<Origin>().filter(|_| request.uri().path() != HEALTH_WATCH);
+        let call = origin.map(|origin| Use::begin(&origin.using));
         let answering = self.0.call(request);
         Box::pin(async move { Ok(answering.await?.map(|body| Answer { body, _call: call })) })
     }

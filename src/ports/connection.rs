@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 use tonic::transport::server::Connected;
 
-use super::places::{Place, Use};
+use super::places::{Place, Upload, Use};
 use crate::tls::Incoming;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -43,8 +43,16 @@ impl Connection {
 /// What each request on a connection brings along of it.
 #[derive(Clone, Debug)]
 pub struct Origin {
+    /// The client's address: that of the connection, or the one that a trusted proxy reported.
     pub from: SocketAddr,
     pub(super) using: Use,
+}
+
+impl Origin {
+    /// Marks a call as waiting for its body. If the port is full, a connection with only stalled uploads is evicted.
+    pub fn upload(&self) -> Upload {
+        self.using.upload()
+    }
 }
 
 #[derive(Debug)]

@@ -8,6 +8,7 @@
 mod calls;
 mod connection;
 mod places;
+mod proxies;
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,7 +20,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 pub use calls::Counted;
 pub use connection::{Connection, Origin};
-pub use places::Places;
+pub use places::{Places, Upload};
+pub use proxies::{Network, client_address};
 
 use crate::tls::Port;
 

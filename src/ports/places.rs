@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// Who has not called at all by then may have to give way, however long others may be idle.
+/// A connection that has sent no request, or whose upload has stalled, may be evicted after this time.
 const SAYS_NOTHING: Duration = Duration::from_secs(1);
 /// How soon it is looked again who may give way.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(200);
@@ -70,6 +70,10 @@ struct InUse {
 #[derive(Debug)]
 struct Calls {
     under_way: usize,
+    /// Those of them that wait for their request body.
+    uploads: usize,
+    /// The latest time at which one of those bodies was not behind.
+    uploaded: Instant,
     /// There was one.
     ever: bool,
     /// When the last one ended, or the connection was made.
@@ -88,9 +92,28 @@ impl Drop for Call {
     }
 }
 
+/// A call that waits for its request body, until it is dropped.
+#[derive(Debug)]
+pub struct Upload(Use);
+
+impl Upload {
+    /// Records since when the body is behind its minimum rate.
+    pub fn behind_since(&self, since: Instant) {
+        let mut calls = self.0.0.calls.lock();
+        calls.uploaded = calls.uploaded.max(since);
+    }
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        self.0.0.calls.lock().uploads -= 1;
+    }
+}
+
 impl Use {
     fn new() -> Use {
-        let calls = Mutex::new(Calls { under_way: 0, ever: false, since: Instant::now() });
+        let now = Instant::now();
+        let calls = Mutex::new(Calls { under_way: 0, uploads: 0, uploaded: now, ever: false, since: now });
         Use(Arc::new(InUse { calls, gives_way: AtomicBool::new(false), reader: AtomicWaker::new() }))
     }
 
@@ -101,11 +124,17 @@ impl Use {
         Call(self.clone())
     }
 
-    /// Since when nobody calls, if that is long enough to give way.
+    pub(super) fn upload(&self) -> Upload {
+        self.0.calls.lock().uploads += 1;
+        Upload(self.clone())
+    }
+
+    /// Since when the connection is idle or has only stalled uploads, if that is long enough to evict it.
     fn idle_since(&self, now: Instant, idle_for: Duration) -> Option<Instant> {
         let calls = self.0.calls.lock();
-        let enough = if calls.ever { idle_for } else { idle_for.min(SAYS_NOTHING) };
-        (calls.under_way == 0 && now.duration_since(calls.since) >= enough).then_some(calls.since)
+        let enough = if calls.ever && calls.uploads == 0 { idle_for } else { idle_for.min(SAYS_NOTHING) };
+        let since = calls.since.max(calls.uploaded);
+        (calls.under_way <= calls.uploads && now.duration_since(since) >= enough).then_some(since)
     }
 
     fn give_way(&self) {

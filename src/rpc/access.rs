@@ -152,9 +152,8 @@ async fn within_scope(
     let (head, body) = request.into_parts();
     let body = match to_bytes(body, REQUEST_BYTES_MAX + FRAME_HEAD).await {
         Ok(body) => body,
-        Err(_) => {
-            let fault = Fault::not_applied(Reason::RequestTooLarge, "the request is too large");
-            return Err((Request::from_parts(head, Body::empty()), fault));
+        Err(error) => {
+            return Err((Request::from_parts(head, Body::empty()), super::intake::read_fault(error)));
         }
     };
     let about = About::read(service, method, &body);
@@ -218,7 +217,7 @@ fn answer(tracker: &JobTracker, request: &Request, fault: &Fault) -> Response {
 
 /// Counts who is turned away, by where he calls from.
 fn note(tracker: &JobTracker, fault: &Fault) {
-    if fault.reason == Reason::NotLeader {
+    if ![Reason::Unauthenticated, Reason::PermissionDenied, Reason::JobNotFound].contains(&fault.reason) {
         return;
     }
     let reason = if fault.reason == Reason::Unauthenticated { "unauthenticated" } else { "permission" };

@@ -8,17 +8,21 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use axum::extract::State;
+use axum::http::Extensions;
+use axum::middleware::Next;
+use axum::response::Response;
 use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Request, Status};
 
 use super::edge::wrong;
+use super::intake::Local;
 use super::{access_service, relay, upgrade};
 use crate::domain::{FieldError, Right};
 use crate::jobtracker::{Caller, JobTracker};
 use crate::machine::level;
-use crate::ports::Origin;
 use crate::raft::{Greeting, Member, MembershipError};
 use crate::store::NodeId;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
@@ -39,13 +43,26 @@ enum Obstacle {
     Lasting(Status),
 }
 
-/// Serves one call; `making` is held by the one that makes the cluster on this node.
+/// Rejects a caller that may not initialise the cluster, before the request body is read. Other calls pass.
+pub(super) async fn guard(
+    State(tracker): State<JobTracker>,
+    request: axum::extract::Request,
+    next: Next,
+) -> Response {
+    if request.uri().path() == "/raftsman.v1.ClusterService/Init"
+        && let Err(status) = check_caller(&tracker, request.extensions())
+    {
+        return status.into_http();
+    }
+    next.run(request).await
+}
+
+/// Serves one call that [`guard`] has let through; `making` is held by the one that makes the cluster on this node.
 pub(super) async fn init(
     tracker: &JobTracker,
     making: &Mutex<()>,
     request: Request<pb::InitRequest>,
 ) -> Result<pb::InitResponse, Status> {
-    check_caller(tracker, &request)?;
     let passed_on = relay::is_relayed(&request);
     let mut wanted = request.into_inner();
     check_level(tracker, wanted.feature_level)?;
@@ -68,16 +85,19 @@ pub(super) async fn init(
 
 /// Where callers are asked who they are, whoever makes the cluster gets its first token: he must be on the machine, or have
 /// read the secret beside its data.
-fn check_caller(tracker: &JobTracker, request: &Request<pb::InitRequest>) -> Result<(), Status> {
-    let caller = request.extensions().get::<Caller>();
+fn check_caller(tracker: &JobTracker, request: &Extensions) -> Result<(), Status> {
+    let caller = request.get::<Caller>();
     let is_admin = caller.is_some_and(|caller| caller.has(Right::Administer));
-    let is_here =
-        request.extensions().get::<Origin>().is_some_and(|it| it.from.ip().to_canonical().is_loopback());
+    let allows_loopback = tracker.options().init_from_loopback;
+    let is_here = allows_loopback && request.get::<Local>().is_some();
     if is_admin || !tracker.asks_who() || (is_here && belongs_to(tracker).is_none()) {
         return Ok(());
     }
-    let text = "who makes the cluster gets its first token, so show that the JobTracker is yours: by an address of loopback, or by \
-                the secret in admin-token in its data directory";
+    let alternative =
+        if allows_loopback { ", or a direct connection over loopback without a proxy" } else { "" };
+    let text = format!(
+        "`cluster init` needs the secret in admin-token in the JobTracker's data directory{alternative}"
+    );
     let reason = if caller.is_some() { Reason::PermissionDenied } else { Reason::Unauthenticated };
     Err(Fault::not_applied(reason, text).into())
 }

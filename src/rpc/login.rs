@@ -8,19 +8,19 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Extension, State};
-use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, SET_COOKIE};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::access::COOKIE_NAME;
-use crate::http;
 use crate::jobtracker::JobTracker;
 use crate::ports::Origin;
 use crate::tls::Mode;
 use crate::wire::{Fault, Reason};
+use crate::{front, http};
 
 /// A working day; then the console asks again.
 const LASTS_SECONDS: u32 = 12 * 3600;
@@ -47,10 +47,18 @@ pub(super) fn routes(tracker: JobTracker) -> Router {
 }
 
 /// The body is the token, as it is.
-async fn login(State(desk): State<Desk>, origin: Option<Extension<Origin>>, body: Bytes) -> Response {
+async fn login(
+    State(desk): State<Desk>,
+    origin: Option<Extension<Origin>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Response {
     let from = origin.map(|Extension(origin)| origin.from.ip());
     if from.is_some_and(|from| !desk.may_try(from)) {
-        let text = format!("{TRIES_MAX} wrong tokens within a minute; wait another one");
+        let mut text = format!("{TRIES_MAX} wrong tokens within a minute; wait another one");
+        if front::is_forwarded(&headers) && desk.tracker.options().trusted_proxies.is_empty() {
+            text += ". All clients of a proxy share this limit unless it is in listen.trusted_proxies";
+        }
         return http::refused(&Fault::not_applied(Reason::Busy, text).retry_after(TRIES_WITHIN));
     }
     let text = String::from_utf8_lossy(&body);

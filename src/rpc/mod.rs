@@ -24,6 +24,7 @@ mod health;
 mod hearings;
 mod holds;
 mod init;
+mod intake;
 mod job_client_service;
 mod job_logs;
 mod job_service;
@@ -83,6 +84,8 @@ use crate::ports::{self, Counted};
 use crate::process;
 use crate::wire::FRAME_BYTES;
 use crate::wire::json::DESCRIPTORS;
+pub(crate) use crate::wire::limits::REQUEST_BYTES_MAX;
+use crate::wire::limits::SESSION_BYTES_MAX;
 use crate::wire::pb::access_service_server::AccessServiceServer;
 use crate::wire::pb::alarm_service_server::AlarmServiceServer;
 use crate::wire::pb::audit_service_server::AuditServiceServer;
@@ -96,10 +99,8 @@ use crate::wire::pb::node_service_server::NodeServiceServer;
 use crate::wire::pb::selection_service_server::SelectionServiceServer;
 use crate::wire::pb::task_tracker_service_server::TaskTrackerServiceServer;
 
-/// The largest request.
-pub(crate) const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// The largest message of a session that is taken. What is sent is smaller, since other clients take less.
-const SESSION_BYTES_MAX: usize = 64 << 20;
+const _: () = assert!(crate::wire::limits::JOBS_MAX == crate::machine::limits::SUBMIT_JOBS_MAX);
+
 /// A ping is sent after so long without traffic. Dead TaskTrackers are noticed sooner, by their heartbeats.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -145,6 +146,8 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         .into_axum_router()
         .layer(axum::middleware::map_response(unread::explained))
         .layer(from_fn_with_state(tracker.clone(), access::permit))
+        .layer(from_fn_with_state(tracker.clone(), init::guard))
+        .layer(axum::middleware::map_request(intake::limit_messages))
         .layer(from_fn(paths::only_calls));
     let hosts = hosts(&tracker);
     let called = Called::none();
@@ -154,7 +157,8 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
     let all = all.merge(lts_commands::routes(tracker.clone())).merge(login::routes(tracker.clone()));
     let pages = access::behind(&tracker, Need::Token, http::pages());
     let all = all.merge(pages).merge(console::routes()).fallback(paths::nothing);
-    let router = front::guarded(all.layer(from_fn_with_state(tracker, access::find_out)), hosts);
+    let router = front::guarded(all.layer(from_fn_with_state(tracker.clone(), access::find_out)), hosts);
+    let router = router.layer(from_fn_with_state(tracker, intake::receive));
     let incoming = ports::accept(port.listener, port.tls, places, limits.head_within);
     let counted = Router::new().fallback_service(Counted(router));
     Server::builder()

@@ -15,7 +15,7 @@ use crate::console;
 const WHAT_THERE_IS: &str = "there is nothing at this path: /v1 has the HTTP API, which /docs explains; /livez, /readyz, \
     /metrics and /version are for GET, LTS's commands are at /-/COMMAND, and all else is gRPC\n";
 
-fn is_grpc(headers: &HeaderMap) -> bool {
+pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
     let media_type = headers.get(CONTENT_TYPE).map(|value| value.as_bytes());
     media_type.is_some_and(|media_type| media_type.starts_with(b"application/grpc"))
 }

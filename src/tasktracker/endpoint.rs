@@ -9,13 +9,18 @@ use std::fmt::Write as _;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::connect_info::Connected;
-use axum::extract::{ConnectInfo, DefaultBodyLimit, Extension, FromRequestParts, Path, RawQuery, State};
+use axum::extract::{
+    ConnectInfo, DefaultBodyLimit, Extension, FromRequest as _, FromRequestParts, Path, RawQuery, Request,
+    State,
+};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, header};
+use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::serve::{IncomingStream, Listener};
@@ -33,6 +38,8 @@ use crate::wire::{ANY_IDENTITY, LtsAnswer, Reason, lts_parameters};
 
 /// What a request may have as its body: the parameters of one command.
 const BODY_BYTES_MAX: usize = 64 << 10;
+/// How long a request body may stall.
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// LTS's command that changes something, by GET too.
 const TERMINATE: &str = "job_terminate_cmd";
 
@@ -116,11 +123,17 @@ pub(super) async fn serve(
         .route("/{identity}/{command}", get(command).post(command))
         .fallback(async || nothing())
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .layer(from_fn(with_body_timeout))
         .with_state(endpoint);
     let router = front::guarded(router, hosts).into_make_service_with_connect_info::<Remote>();
     if let Err(error) = axum::serve(listening, router).with_graceful_shutdown(over.cancelled_owned()).await {
         tracing::error!(%error, "the http endpoint ended");
     }
+}
+
+async fn with_body_timeout(request: Request, next: Next) -> Response {
+    let response = front::run_with_body_timeout(request, next, BODY_TIMEOUT, |_| ()).await;
+    response.unwrap_or_else(|timeout| (StatusCode::REQUEST_TIMEOUT, format!("{timeout}\n")).into_response())
 }
 
 fn answer(status: StatusCode, body: &serde_json::Value) -> Response {
@@ -179,6 +192,7 @@ impl FromRequestParts<Endpoint> for Trusted {
 
     async fn from_request_parts(request: &mut Parts, endpoint: &Endpoint) -> Result<Trusted, Response> {
         let from = request.extensions.get::<ConnectInfo<Remote>>().map(|ConnectInfo(Remote(from))| from.ip());
+        let from = from.filter(|_| !front::is_forwarded(&request.headers));
         let shown = request.headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
         if is_trusted(from, shown, &endpoint.token) {
             return Ok(Trusted);
@@ -218,7 +232,7 @@ async fn command(
     trusted: Result<Trusted, Response>,
     Path((identity, command)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-    body: Bytes,
+    request: Request,
 ) -> Response {
     // LTS's commands are all called so.
     if !command.ends_with("_cmd") {
@@ -236,6 +250,10 @@ async fn command(
             &serde_json::to_value(said).expect("an answer can be written as JSON"),
         );
     }
+    let body = match Bytes::from_request(request, &()).await {
+        Ok(body) => body,
+        Err(rejection) => return rejection.into_response(),
+    };
     let (status, said) = if [&*endpoint.identity, ANY_IDENTITY].contains(&identity.as_str()) {
         endpoint.command(&command, lts_parameters(query.as_deref(), &body)).await
     } else {

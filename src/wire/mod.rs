@@ -12,6 +12,9 @@ mod generate;
 mod job;
 #[cfg(feature = "cli")]
 pub mod json;
+#[cfg(feature = "cli")]
+#[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only a server reads requests"))]
+pub(crate) mod limits;
 mod lts_command;
 mod payload;
 mod reason;

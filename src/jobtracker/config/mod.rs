@@ -132,6 +132,11 @@ settings! {
         connections_max: u64 = 20_000,
         /// A connection that has not said what it wants by then is closed.
         head_timeout: Millis = Millis::from_secs(10),
+        /// A request fails if its body stalls for this long, or falls this far behind a rate of 1 KiB/s.
+        body_timeout: Millis = Millis::from_secs(10),
+        /// Reverse proxies whose `X-Forwarded-For` header names the client, such as `["127.0.0.1", "10.0.0.0/8"]`. The login limit,
+        /// the audit and the logs then use the client's address.
+        trusted_proxies: Vec<String> = Vec::new(),
         /// Names by which browsers may reach the client port, such as that of a proxy, beside addresses, `localhost` and the names in [node]. Programs may use any name.
         hosts: Vec<String> = Vec::new(),
         /// Lets both listen beyond loopback although there is neither TLS nor authentication. Only in a closed network.
@@ -312,6 +317,9 @@ settings! {
         mode: AuthMode = AuthMode::Off,
         /// Whether `/metrics` is there without a token.
         open_metrics: bool = false,
+        /// Whether `cluster init` needs no token over loopback. Turn it off if a proxy or tunnel on this host forwards to the client
+        /// port: it may send no header that shows it.
+        init_from_loopback: bool = true,
         /// Kinds of jobs whose payload is run as a script, such as `["sh"]`: only admins, and tokens that name the kind, submit or
         /// change those.
         script_kinds: Vec<String> = Vec::new(),
@@ -323,7 +331,8 @@ settings! {
         log_format: LogFormat = LogFormat::Text,
         /// Which events are logged: a level, or levels for modules such as `info,raftsman::raft=debug`.
         log_filter: String = "info,openraft=warn".into(),
-        /// An OpenTelemetry receiver that is told of runs over OTLP/HTTP, such as `http://collector:4318`; empty is nobody.
+        /// An OpenTelemetry receiver that is told of runs over OTLP/HTTP, such as `http://collector:4318`. Empty takes
+        /// `OTEL_EXPORTER_OTLP_ENDPOINT`; without that, no traces are exported.
         otlp_endpoint: String = String::new(),
     }
 }
@@ -402,6 +411,9 @@ impl Config {
                 max: usize::try_from(self.listen.connections_max).unwrap_or(usize::MAX),
                 head_within: self.listen.head_timeout.into(),
             },
+            body_timeout: self.listen.body_timeout.into(),
+            trusted_proxies: self.listen.trusted_proxies.iter().flat_map(|proxy| proxy.parse()).collect(),
+            init_from_loopback: self.auth.init_from_loopback,
             drain: scheduler.drain_timeout.into(),
             otlp_endpoint: self.telemetry.otlp_endpoint.clone(),
             tls: self.tls_options(),

@@ -8,6 +8,7 @@ use super::alarms::wrong_words;
 use super::{AuthMode, Config, Size, TlsMode};
 use crate::domain::{FieldError, Kind, Millis};
 use crate::jobtracker::alarm::is_address;
+use crate::ports::Network;
 
 /// Between the last answered heartbeat and the moment that a TaskTracker stops lie at least so many heartbeats.
 const HEARTBEATS_BEFORE_STOP: u64 = 3;
@@ -22,6 +23,8 @@ const JOIN_MAX: usize = 32;
 
 /// More file descriptors than any system gives.
 const CONNECTIONS_MAX: u64 = 1_000_000;
+/// A longer timeout would not protect the connections.
+const BODY_TIMEOUT_MAX: Millis = Millis::from_secs(3600);
 /// Alarms are no stop watch.
 const ALARM_SPAN_MIN: Millis = Millis::new(10);
 
@@ -94,6 +97,7 @@ fn listen(config: &Config) -> Vec<Rule> {
     let open = |address: SocketAddr| !address.ip().is_loopback();
     let exposed = "is not a loopback address, and without TLS and authentication whoever reaches it owns the cluster; \
                    set listen.insecure = true if the network around it is closed";
+    let invalid_proxy = listen.trusted_proxies.iter().find_map(|proxy| proxy.parse::<Network>().err());
     let proved = config.tls.peer_mode == TlsMode::Require;
     let asked = config.auth.mode == AuthMode::Token;
     let unclear = |address: SocketAddr| format!("is empty; {address} is no address that others can call");
@@ -104,6 +108,12 @@ fn listen(config: &Config) -> Vec<Rule> {
             format!("is {}; 1 to {CONNECTIONS_MAX}", listen.connections_max),
         ),
         (!listen.head_timeout.is_zero(), "listen.head_timeout", "is 0; at least 1ms".into()),
+        (
+            (Millis::new(1)..=BODY_TIMEOUT_MAX).contains(&listen.body_timeout),
+            "listen.body_timeout",
+            format!("is {}; 1ms to {BODY_TIMEOUT_MAX}", listen.body_timeout),
+        ),
+        (invalid_proxy.is_none(), "listen.trusted_proxies", invalid_proxy.unwrap_or_default()),
         (listen.insecure || asked || !open(listen.client), "listen.client", exposed.into()),
         (listen.insecure || proved || !open(listen.peer), "listen.peer", exposed.into()),
         (

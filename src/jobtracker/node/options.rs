@@ -8,6 +8,7 @@ use crate::domain::Kind;
 use crate::jobtracker::alarm::AlarmOptions;
 use crate::jobtracker::leader::LaneBytes;
 use crate::machine::stats::MINUTE;
+use crate::ports::Network;
 use crate::raft::RaftConfig;
 use crate::store::FlushPolicy;
 use crate::tls;
@@ -36,6 +37,12 @@ pub struct NodeOptions {
     pub disk_free_min_percent: u64,
     pub alarms: AlarmOptions,
     pub connections: ConnectionLimits,
+    /// How long a request body may stall.
+    pub body_timeout: Duration,
+    /// Proxies whose `X-Forwarded-For` names the client.
+    pub trusted_proxies: Vec<Network>,
+    /// Whether `cluster init` needs no token over a direct loopback connection.
+    pub init_from_loopback: bool,
     pub tls: TlsOptions,
     /// Whether callers must show a token.
     pub tokens: bool,
@@ -130,6 +137,9 @@ impl NodeOptions {
             disk_free_min_percent: 10,
             alarms: AlarmOptions::default(),
             connections: ConnectionLimits::default(),
+            body_timeout: Duration::from_secs(10),
+            trusted_proxies: Vec::new(),
+            init_from_loopback: true,
             tls: TlsOptions::default(),
             tokens: false,
             open_metrics: false,

@@ -142,12 +142,20 @@ async fn serving_at(
     node: &mut FakeNode,
     port: Port,
 ) -> (Tracker, FakeSession, SocketAddr, CancellationToken) {
+    serving_with(node, port, Token::None).await
+}
+
+async fn serving_with(
+    node: &mut FakeNode,
+    port: Port,
+    token: Token,
+) -> (Tracker, FakeSession, SocketAddr, CancellationToken) {
     let (tracker, session, handle) = attached(node, |builder| builder).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
     let address = listener.local_addr().expect("it is bound");
     let probe = Arc::new(Probe::new(Arc::new(SystemClock)));
     let over = CancellationToken::new();
-    let called = endpoint::Called { identity: "w1".into(), hosts: Vec::new(), token: Token::None };
+    let called = endpoint::Called { identity: "w1".into(), hosts: Vec::new(), token };
     let listening = endpoint::Listening { listener, port };
     tokio::spawn(endpoint::serve(listening, handle.clone(), probe, called, over.clone()));
     session.push(1, 1, "one").await;
@@ -208,6 +216,21 @@ async fn ltss_commands_answer_in_ltss_form() {
     let told = ask(address, "POST", "/w1/job_terminate_cmd", "jobId=1.0").await;
     assert!(told.1.contains(r#""success":true"#), "{}", told.1);
     assert!(session.result().await.error.contains("job_terminate_cmd"));
+    over.cancel();
+    tracker.running.abort();
+}
+
+#[tokio::test]
+async fn a_forwarded_request_needs_the_token_to_stop_a_job() {
+    let mut node = FakeNode::start().await;
+    let token = Token::Is("rft_a_b".into());
+    let (tracker, _session, address, over) = serving_with(&mut node, Port::plain(), token).await;
+    for path in ["/jobs/1.0/terminate", "/w1/job_terminate_cmd"] {
+        let forwarded =
+            ask_as(address, "POST", path, "jobId=1.0", "host: w1\r\nx-forwarded-for: 192.0.2.1").await;
+        assert_eq!(forwarded.0, "401 Unauthorized", "{path}");
+    }
+    assert_eq!(ask(address, "POST", "/jobs/1.0/terminate", "").await.0, "202 Accepted");
     over.cancel();
     tracker.running.abort();
 }

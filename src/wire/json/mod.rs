@@ -4,6 +4,8 @@
 //! is absent is left out. Bytes are what jobs were given and returned: `bytes` tells how nothing of them is lost.
 
 mod bytes;
+mod members;
+#[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only a server reads requests"))]
 mod read;
 mod tree;
 mod words;
@@ -17,7 +19,11 @@ use std::sync::LazyLock;
 use prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
 
 pub use bytes::{base64, shown as shown_bytes};
+#[cfg(feature = "server")]
+pub(crate) use members::Members;
 pub use read::{named, read, read_text_at};
+#[cfg(feature = "server")]
+pub(crate) use read::{read_request, request_members};
 pub use tree::{Json, Object};
 pub use words::word;
 pub use write::write;

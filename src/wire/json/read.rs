@@ -1,32 +1,71 @@
 //! JSON as a message. All that is wrong is told at once, by its path.
 //!
 //! Times and spans are read as the command line reads them, so `5 min` is a span too. A 64-bit number may come as text.
+//!
+//! A `DynamicMessage` takes a few hundred times the memory of `{}`. So each item of a list of messages is encoded as protobuf
+//! as soon as it is read. Protobuf merges concatenated messages, so those bytes and the other fields together are the message.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeSet;
 
+use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint};
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
 };
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
+use super::members::{Members, excerpt, items, members, what};
 use super::write::{AsText, entry_value};
 use super::{BASE64, bytes, words};
-use crate::domain::{FieldError, Millis, Timestamp};
-use crate::wire::{duration, timestamp};
+use crate::domain::{FieldError, Millis, Timestamp, nearest_name};
+use crate::wire::limits::{ENTRIES_MAX, items_max, too_many_bytes, too_many_items};
+use crate::wire::{Fault, duration, timestamp};
 
 /// More than anybody corrects at once; a stranger's request is not read on for more.
 const WRONG_MAX: usize = 100;
+/// No number, enum value, time or field mask is longer. Longer text is rejected before an error message could repeat it.
+const SCALAR_BYTES_MAX: usize = 4096;
 
 /// Takes the members of an object into a message.
 ///
 /// # Errors
 /// One violation for each field that is wrong.
 pub fn read(message: &mut DynamicMessage, json: &RawValue) -> Result<(), Vec<FieldError>> {
-    let mut reader = Reader { wrong: Vec::new() };
-    reader.message(message, "", json);
+    let mut reader = Reader::new(None);
+    let lists = reader.message(message, "", json);
+    message.merge(lists.as_slice()).expect("they were encoded with this descriptor");
     if reader.wrong.is_empty() { Ok(()) } else { Err(reader.wrong) }
+}
+
+/// Reads the members of an untrusted request into `message`, within the limits of `wire::limits`. Returns its lists of
+/// messages as protobuf; `message` gets all other fields.
+///
+/// # Errors
+/// If a limit is exceeded, or with one violation for each invalid field.
+pub(crate) fn read_request(
+    message: &mut DynamicMessage,
+    members: &Members<'_>,
+    bytes_max: usize,
+) -> Result<Vec<u8>, Fault> {
+    let mut reader = Reader::new(Some(bytes_max));
+    let lists = reader.fields(message, "", members);
+    match reader.too_large {
+        Some(fault) => Err(fault),
+        None if reader.wrong.is_empty() => Ok(lists),
+        None => Err(Fault::wrong_fields(reader.wrong)),
+    }
+}
+
+/// The members of an untrusted object, whose path in the request is `at`.
+///
+/// # Errors
+/// If it is not an object, or has too many members.
+pub(crate) fn request_members<'a>(at: &'static str, json: &'a RawValue) -> Result<Members<'a>, Fault> {
+    match members(json, ENTRIES_MAX) {
+        Ok(members) if members.len() > ENTRIES_MAX => Err(too_many_items(at, ENTRIES_MAX)),
+        Ok(members) => Ok(members),
+        Err(problem) => Err(Fault::wrong_fields(vec![FieldError::new(at, problem)])),
+    }
 }
 
 /// Takes one value into the field at `path`, such as `task.node_group`, as a path or a query has it. A list gets it as its
@@ -35,13 +74,16 @@ pub fn read(message: &mut DynamicMessage, json: &RawValue) -> Result<(), Vec<Fie
 /// # Errors
 /// The violation.
 pub fn read_text_at(message: &mut DynamicMessage, path: &str, text: &str) -> Result<(), FieldError> {
-    take(message, path, text).map_err(|problem| FieldError::new(path.to_owned(), problem))
+    take(message, path, text).map_err(|problem| FieldError::new(excerpt(path).to_owned(), problem))
 }
 
 fn take(message: &mut DynamicMessage, path: &str, text: &str) -> Result<(), String> {
     let (name, inner) = path.split_once('.').map_or((path, None), |(name, inner)| (name, Some(inner)));
-    let field = message.descriptor().get_field_by_name(name).filter(|field| !field.is_map());
-    let field = field.ok_or("is unknown")?;
+    let descriptor = message.descriptor();
+    let field = descriptor.get_field_by_name(name).ok_or_else(|| unknown(&descriptor, name))?;
+    if field.is_map() {
+        return Err("is a map; send it in the body".into());
+    }
     if let Some(other) = other_of_oneof(message, &field) {
         return Err(format!("stands beside {other}; give one of them"));
     }
@@ -64,7 +106,7 @@ pub fn named(of: &MessageDescriptor, json: &RawValue) -> BTreeSet<String> {
 }
 
 fn paths(of: &MessageDescriptor, json: &RawValue, is_outermost: bool) -> BTreeSet<String> {
-    let members = Members::of(json).map(|members| members.0).unwrap_or_default();
+    let members = members(json, usize::MAX).unwrap_or_default();
     let mut named = BTreeSet::new();
     for (name, json) in members {
         let Some(field) = of.get_field_by_name(name.strip_suffix(BASE64).unwrap_or(&name)) else { continue };
@@ -88,31 +130,46 @@ fn has_parts(message: &MessageDescriptor) -> bool {
 
 struct Reader {
     wrong: Vec<FieldError>,
+    /// The limit on the encoded size. None reads trusted JSON, without any limits.
+    bytes_max: Option<usize>,
+    too_large: Option<Fault>,
 }
 
 impl Reader {
-    fn refuse(&mut self, at: &str, problem: impl Into<String>) {
-        let at = if at.is_empty() { "body" } else { at };
-        self.wrong.push(FieldError::new(at.to_owned(), problem));
+    fn new(bytes_max: Option<usize>) -> Reader {
+        Reader { wrong: Vec::new(), bytes_max, too_large: None }
     }
 
-    fn message(&mut self, message: &mut DynamicMessage, at: &str, json: &RawValue) {
-        let members = match Members::of(json) {
-            Ok(members) => members.0,
-            Err(problem) => return self.refuse(at, problem),
-        };
-        for (name, json) in &members {
-            if self.wrong.len() >= WRONG_MAX {
-                return;
+    fn has_stopped(&self) -> bool {
+        self.wrong.len() >= WRONG_MAX || self.too_large.is_some()
+    }
+
+    fn refuse(&mut self, at: &str, problem: impl Into<String>) {
+        let at = if at.is_empty() { "body" } else { at };
+        if !self.has_stopped() {
+            self.wrong.push(FieldError::new(at.to_owned(), problem));
+        }
+    }
+
+    /// Returns the encoded lists of messages, which are not put into `message`.
+    fn message(&mut self, message: &mut DynamicMessage, at: &str, json: &RawValue) -> Vec<u8> {
+        let members = self.members(at, json);
+        members.map(|members| self.fields(message, at, &members)).unwrap_or_default()
+    }
+
+    fn fields(&mut self, message: &mut DynamicMessage, at: &str, members: &Members<'_>) -> Vec<u8> {
+        let (descriptor, mut lists) = (message.descriptor(), Vec::new());
+        for (name, json) in members {
+            if self.has_stopped() {
+                break;
             }
-            let at = if at.is_empty() { name.clone() } else { format!("{at}.{name}") };
-            let descriptor = message.descriptor();
+            let at = if at.is_empty() { excerpt(name).into() } else { format!("{at}.{}", excerpt(name)) };
             let (field, value) = if let Some(field) = descriptor.get_field_by_name(name) {
                 // The exact bytes stand beside it, and win.
                 if matches!(field.kind(), Kind::Bytes) && members.contains_key(&format!("{name}{BASE64}")) {
                     continue;
                 }
-                let value = self.field(&field, &at, json);
+                let value = self.field(&field, &at, json, &mut lists);
                 (field, value)
             } else if let Some(field) = exact(message, name) {
                 let value = self.text(&at, json).and_then(|text| {
@@ -121,7 +178,7 @@ impl Reader {
                 });
                 (field, value)
             } else {
-                self.refuse(&at, "is unknown");
+                self.refuse(&at, unknown(&descriptor, name));
                 continue;
             };
             let Some(value) = value else { continue };
@@ -130,56 +187,112 @@ impl Reader {
                 None => message.set_field(&field, value),
             }
         }
+        lists
     }
 
-    /// None if it is absent, or wrong.
-    fn field(&mut self, field: &FieldDescriptor, at: &str, json: &RawValue) -> Option<Value> {
-        if json.get() == "null" && !matches!(field.kind(), Kind::Bytes) {
+    /// None if the field is absent or invalid, or was appended to `lists`.
+    fn field(
+        &mut self,
+        field: &FieldDescriptor,
+        at: &str,
+        json: &RawValue,
+        lists: &mut Vec<u8>,
+    ) -> Option<Value> {
+        let kind = field.kind();
+        if json.get() == "null" && !matches!(kind, Kind::Bytes) {
             return None;
         }
         if field.is_map() {
-            let members = Members::of(json);
-            let members = self.or_refuse(at, members)?;
             let kind = entry_value(field).kind();
-            let entries = members.0.into_iter().filter_map(|(name, json)| {
-                let value = self.one(&kind, &format!("{at}.{name}"), json)?;
+            let entries = self.members(at, json)?.into_iter().filter_map(|(name, json)| {
+                let value = self.one(&kind, &format!("{at}.{}", excerpt(&name)), json)?;
                 Some((MapKey::String(name), value))
             });
             return Some(Value::Map(entries.collect()));
         }
+        let object = kind.as_message().filter(|descriptor| AsText::of(descriptor).is_none());
         if field.is_list() {
-            let list = serde_json::from_str::<Vec<&RawValue>>(json.get());
-            let list =
-                self.or_refuse(at, list.map_err(|_| format!("is {}; a list is wanted", what(json))))?;
-            let mut values = Vec::with_capacity(list.len());
-            for (number, json) in list.into_iter().enumerate() {
-                if self.wrong.len() >= WRONG_MAX {
+            let items = self.items(field, at, json)?;
+            let mut values = Vec::with_capacity(if object.is_some() { 0 } else { items.len() });
+            for (number, json) in items.into_iter().enumerate() {
+                if self.has_stopped() {
                     return None;
                 }
-                values.extend(self.one(&field.kind(), &format!("{at}[{number}]"), json));
+                let at = format!("{at}[{number}]");
+                if let Some(descriptor) = object {
+                    let mut item = DynamicMessage::new(descriptor.clone());
+                    let inner_lists = self.message(&mut item, &at, json);
+                    self.append(lists, field, &item, &inner_lists);
+                } else {
+                    values.extend(self.one(&kind, &at, json));
+                }
             }
-            return Some(Value::List(values));
+            return object.is_none().then_some(Value::List(values));
         }
-        self.one(&field.kind(), at, json)
+        let Some(descriptor) = object else { return self.one(&kind, at, json) };
+        let mut inner = DynamicMessage::new(descriptor.clone());
+        let inner_lists = self.message(&mut inner, at, json);
+        if !inner_lists.is_empty() {
+            self.append(lists, field, &DynamicMessage::new(descriptor.clone()), &inner_lists);
+        }
+        Some(Value::Message(inner))
     }
 
+    /// Encodes one occurrence of `field`, which consists of `message` and its already encoded lists.
+    fn append(&mut self, to: &mut Vec<u8>, field: &FieldDescriptor, message: &DynamicMessage, lists: &[u8]) {
+        let length = message.encoded_len() + lists.len();
+        if let Some(max) = self.bytes_max.filter(|max| to.len() + length > *max) {
+            self.too_large.get_or_insert_with(|| too_many_bytes(max));
+            return;
+        }
+        encode_key(field.number(), WireType::LengthDelimited, to);
+        encode_varint(length as u64, to);
+        message.encode_raw(to);
+        to.extend_from_slice(lists);
+    }
+
+    fn members<'a>(&mut self, at: &str, json: &'a RawValue) -> Option<Members<'a>> {
+        let max = self.bytes_max.map_or(usize::MAX, |_| ENTRIES_MAX);
+        let members = self.or_refuse(at, members(json, max))?;
+        self.fits(at, members.len(), max).then_some(members)
+    }
+
+    fn items<'a>(
+        &mut self,
+        field: &FieldDescriptor,
+        at: &str,
+        json: &'a RawValue,
+    ) -> Option<Vec<&'a RawValue>> {
+        let max = self.bytes_max.map_or(usize::MAX, |_| items_max(field));
+        let items = self.or_refuse(at, items(json, max))?;
+        self.fits(at, items.len(), max).then_some(items)
+    }
+
+    fn fits(&mut self, at: &str, count: usize, max: usize) -> bool {
+        if count > max {
+            self.too_large.get_or_insert_with(|| too_many_items(at, max));
+        }
+        count <= max
+    }
+
+    /// A value that is not an object in JSON. No map has messages as its values.
     fn one(&mut self, kind: &Kind, at: &str, json: &RawValue) -> Option<Value> {
         let text = match kind {
             Kind::Bytes => {
                 let read = bytes::read(json.get());
                 return self.or_refuse(at, read).map(Value::Bytes);
             }
-            Kind::Message(descriptor) if AsText::of(descriptor).is_none() => {
-                let mut inner = DynamicMessage::new(descriptor.clone());
-                self.message(&mut inner, at, json);
-                return Some(Value::Message(inner));
+            Kind::String => return self.text(at, json).map(Value::String),
+            _ if json.get().len() > SCALAR_BYTES_MAX => {
+                self.refuse(at, format!("has {} bytes; at most {SCALAR_BYTES_MAX}", json.get().len()));
+                return None;
             }
             Kind::Bool if ["true", "false"].contains(&json.get()) => json.get().to_owned(),
             Kind::Bool => {
                 self.refuse(at, format!("is {}; true or false is wanted", what(json)));
                 return None;
             }
-            Kind::String | Kind::Enum(_) => self.text(at, json)?,
+            Kind::Enum(_) => self.text(at, json)?,
             // Also of a span without its unit, which is told then.
             _ if what(json) == "a number" => json.get().to_owned(),
             _ => self.text(at, json)?,
@@ -194,6 +307,15 @@ impl Reader {
 
     fn or_refuse<T>(&mut self, at: &str, read: Result<T, String>) -> Option<T> {
         read.map_err(|problem| self.refuse(at, problem)).ok()
+    }
+}
+
+/// The problem of a name that is not a field of the message, with the nearest field if one is near.
+fn unknown(message: &MessageDescriptor, name: &str) -> String {
+    let fields = message.fields().map(|field| field.name().to_owned());
+    match nearest_name(excerpt(name), fields) {
+        Some(nearest) => format!("is unknown; did you mean {nearest}?"),
+        None => "is unknown".into(),
     }
 }
 
@@ -241,51 +363,5 @@ fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
             read.expect("its descriptor is that of the type");
             Ok(Value::Message(message))
         }
-    }
-}
-
-/// What some JSON is, for people.
-fn what(json: &RawValue) -> &'static str {
-    match json.get().as_bytes()[0] {
-        b'{' => "an object",
-        b'[' => "a list",
-        b'"' => "a text",
-        b't' | b'f' => "true or false",
-        b'n' => "null",
-        _ => "a number",
-    }
-}
-
-/// The members of an object, each as it came.
-struct Members<'a>(BTreeMap<String, &'a RawValue>);
-
-impl<'a> Members<'a> {
-    fn of(json: &'a RawValue) -> Result<Members<'a>, String> {
-        if what(json) != "an object" {
-            return Err(format!("is {}; an object is wanted", what(json)));
-        }
-        serde_json::from_str(json.get()).map_err(|wrong| wrong.to_string())
-    }
-}
-
-impl<'de: 'a, 'a> Deserialize<'de> for Members<'a> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Members<'a>, D::Error> {
-        struct Each;
-        impl<'de> Visitor<'de> for Each {
-            type Value = BTreeMap<String, &'de RawValue>;
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object")
-            }
-            fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
-                let mut read = BTreeMap::new();
-                while let Some((name, value)) = members.next_entry::<String, &RawValue>()? {
-                    if let Some(_first) = read.insert(name.clone(), value) {
-                        return Err(A::Error::custom(format_args!("has {name:?} twice")));
-                    }
-                }
-                Ok(read)
-            }
-        }
-        deserializer.deserialize_map(Each).map(Members)
     }
 }

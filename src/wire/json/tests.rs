@@ -174,7 +174,7 @@ fn everything_that_is_wrong_is_named_at_once() {
         jobs[0].params.a: is a number; a text is wanted
         jobs[0].payload_base64: is no base64: Invalid symbol 63, offset 0.
         jobs[0].priority: is 5000000000, which is no number that fits
-        jobs[0].priorty: is unknown
+        jobs[0].priorty: is unknown; did you mean priority?
         jobs[0].repeat.interval: "10" has no unit: write 10s, 10m or 10h
         jobs[0].repeat: stands beside cron; give one of them
         jobs[0].run_timeout: "10" has no unit: write 10s, 10m or 10h

@@ -1,0 +1,135 @@
+//! Request bodies that time out when they stall, and that are drained when a handler responds without reading them.
+//!
+//! The timeout is a minimum data rate, as in Apache's `mod_reqtimeout`: a slow upload that keeps moving succeeds, and one that
+//! sends a byte now and then does not. Time counts only from the moment that a handler starts to read.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use axum::body::{Body, BodyDataStream, Bytes, HttpBody as _};
+use axum::extract::Request;
+use axum::http::Version;
+use axum::http::header::EXPECT;
+use axum::middleware::Next;
+use axum::response::Response;
+use futures_util::{Stream, StreamExt as _};
+use tokio::time::{Instant, Sleep};
+
+/// The slowest upload that does not fall behind.
+const BYTES_PER_SECOND_MIN: u32 = 1024;
+/// How much of an unread body is discarded before the connection is closed.
+const DRAIN_BYTES_MAX: usize = 64 << 20;
+
+/// The body fell further behind the minimum rate than the timeout allows.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error(
+    "the request body stalled, or was slower than {BYTES_PER_SECOND_MIN} bytes/s, for {0:?}; send it again"
+)]
+pub(crate) struct BodyTimeout(Duration);
+
+/// Runs a request whose body times out. While the handler waits for data, `on_wait` gets the time since which the body is
+/// behind; it is dropped when the body ends.
+///
+/// # Errors
+/// If the body timed out. The handler's own response is discarded then.
+pub(crate) async fn run_with_body_timeout(
+    request: Request,
+    next: Next,
+    timeout: Duration,
+    on_wait: impl FnMut(Instant) + Send + 'static,
+) -> Result<Response, BodyTimeout> {
+    if request.body().is_end_stream() {
+        return Ok(next.run(request).await);
+    }
+    let timed_out = Arc::new(AtomicBool::new(false));
+    let (is_http1, awaits_continue) =
+        (request.version() < Version::HTTP_2, request.headers().contains_key(EXPECT));
+    let request = request.map(|body| {
+        Body::from_stream(TimedBody {
+            chunks: Some(body.into_data_stream()),
+            timeout,
+            behind_since: None,
+            timer: None,
+            on_wait: Some(Box::new(on_wait)),
+            timed_out: Arc::clone(&timed_out),
+            is_http1,
+            awaits_continue,
+        })
+    });
+    let response = next.run(request).await;
+    if timed_out.load(Ordering::Relaxed) { Err(BodyTimeout(timeout)) } else { Ok(response) }
+}
+
+struct TimedBody {
+    /// None once the body has ended, failed or timed out.
+    chunks: Option<BodyDataStream>,
+    timeout: Duration,
+    /// Each received byte moves this forward, but never past the present. None before the first read.
+    behind_since: Option<Instant>,
+    /// Created on the first wait, which most requests never reach.
+    timer: Option<Pin<Box<Sleep>>>,
+    on_wait: Option<Box<dyn FnMut(Instant) + Send>>,
+    timed_out: Arc<AtomicBool>,
+    is_http1: bool,
+    /// The client sends no body before the first read, which triggers `100 Continue`.
+    awaits_continue: bool,
+}
+
+impl Stream for TimedBody {
+    type Item = Result<Bytes, axum::Error>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let body = self.get_mut();
+        let Some(chunks) = &mut body.chunks else { return Poll::Ready(None) };
+        let now = Instant::now();
+        let behind_since = *body.behind_since.get_or_insert(now);
+        let last = match chunks.poll_next_unpin(context) {
+            Poll::Ready(Some(Ok(chunk))) => {
+                let earned = Duration::from_secs(chunk.len() as u64) / BYTES_PER_SECOND_MIN;
+                body.behind_since = Some(now.min(behind_since + earned));
+                return Poll::Ready(Some(Ok(chunk)));
+            }
+            Poll::Ready(last) => last,
+            Poll::Pending => {
+                if let Some(on_wait) = &mut body.on_wait {
+                    on_wait(behind_since);
+                }
+                let deadline = behind_since + body.timeout;
+                let timer = body.timer.get_or_insert_with(|| Box::pin(tokio::time::sleep_until(deadline)));
+                if timer.deadline() != deadline {
+                    timer.as_mut().reset(deadline);
+                }
+                ready!(timer.as_mut().poll(context));
+                body.timed_out.store(true, Ordering::Relaxed);
+                Some(Err(axum::Error::new(io::Error::from(io::ErrorKind::TimedOut))))
+            }
+        };
+        (body.chunks, body.on_wait) = (None, None);
+        Poll::Ready(last)
+    }
+}
+
+/// Closing an HTTP/1 connection with unread data resets it, and a client that is still sending would lose the response.
+impl Drop for TimedBody {
+    fn drop(&mut self) {
+        let is_sending = self.is_http1 && (!self.awaits_continue || self.behind_since.is_some());
+        if let Some(chunks) = self.chunks.take().filter(|_| is_sending)
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            runtime.spawn(tokio::time::timeout(self.timeout, drain(chunks)));
+        }
+    }
+}
+
+async fn drain(mut chunks: BodyDataStream) {
+    let mut bytes = 0;
+    while bytes <= DRAIN_BYTES_MAX
+        && let Some(Ok(chunk)) = chunks.next().await
+    {
+        bytes += chunk.len();
+    }
+}

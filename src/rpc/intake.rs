@@ -1,0 +1,116 @@
+//! The first steps of every request on the client port: the client's address, the body timeout and the message limits.
+//!
+//! Nothing here reads a body. It only wraps it, so the checks of `access` run before the first byte is read.
+
+use axum::body::{Body, BodyDataStream, Bytes};
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use bytes::BytesMut;
+use futures_util::{StreamExt as _, stream};
+use tonic::Status;
+
+use super::paths::is_grpc;
+use crate::jobtracker::JobTracker;
+use crate::ports::{Origin, Upload, client_address};
+use crate::wire::limits::{CallLimits, too_many_bytes};
+use crate::wire::{Fault, Reason};
+use crate::{front, http};
+
+/// gRPC puts this before each message: a compression flag and the length.
+const FRAME_HEADER_BYTES: usize = 5;
+
+/// Marks a request that came directly from this host, over loopback and through no proxy.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Local;
+
+/// Resolves the client's address and makes the body time out.
+pub(super) async fn receive(State(tracker): State<JobTracker>, request: Request, next: Next) -> Response {
+    let options = tracker.options();
+    let (mut head, body) = request.into_parts();
+    if let Some(origin) = head.extensions.get_mut::<Origin>() {
+        let peer = origin.from.ip();
+        origin.from.set_ip(client_address(peer, &head.headers, &options.trusted_proxies));
+        if peer.to_canonical().is_loopback() && !front::is_forwarded(&head.headers) {
+            head.extensions.insert(Local);
+        }
+    }
+    let request = Request::from_parts(head, body);
+    let is_grpc = is_grpc(request.headers());
+    // A stream is idle between its messages; sessions have their own timeouts.
+    if is_grpc && CallLimits::of(request.uri().path()).is_stream {
+        return next.run(request).await;
+    }
+    let origin = request.extensions().get::<Origin>().cloned();
+    let mut upload: Option<Upload> = None;
+    let on_wait = move |since| {
+        if let Some(origin) = &origin {
+            upload.get_or_insert_with(|| origin.upload()).behind_since(since);
+        }
+    };
+    let response = front::run_with_body_timeout(request, next, options.body_timeout, on_wait).await;
+    response.unwrap_or_else(|timeout| {
+        let fault = Fault::not_applied(Reason::DeadlineExceeded, timeout.to_string());
+        if is_grpc { Status::from(fault).into_http() } else { http::timed_out(&fault) }
+    })
+}
+
+/// Makes the body of a gRPC call yield only messages that are within the call's limits.
+pub(super) async fn limit_messages(request: Request) -> Request {
+    let limits = CallLimits::of(request.uri().path());
+    request.map(|body| {
+        let frames = Frames { chunks: body.into_data_stream(), buffer: BytesMut::new(), limits };
+        Body::from_stream(stream::try_unfold(frames, Frames::next))
+    })
+}
+
+/// Why a body could not be read in one piece: the fault that it ended with, or else its size.
+pub(super) fn read_fault(error: axum::Error) -> Fault {
+    match Status::from_error(error.into()) {
+        status if status.details().is_empty() => too_many_bytes(super::REQUEST_BYTES_MAX),
+        status => status.into(),
+    }
+}
+
+/// Splits a body into gRPC frames.
+struct Frames {
+    chunks: BodyDataStream,
+    buffer: BytesMut,
+    limits: &'static CallLimits,
+}
+
+impl Frames {
+    async fn next(mut self) -> Result<Option<(Bytes, Frames)>, axum::Error> {
+        loop {
+            if let Some(frame) = self.complete().map_err(|fault| axum::Error::new(Status::from(fault)))? {
+                return Ok(Some((frame, self)));
+            }
+            let chunk = self.chunks.next().await.transpose()?;
+            match chunk {
+                Some(chunk) => self.buffer.extend_from_slice(&chunk),
+                None if self.buffer.is_empty() => return Ok(None),
+                // tonic reports a truncated frame without decoding it.
+                None => return Ok(Some((self.buffer.split().freeze(), self))),
+            }
+        }
+    }
+
+    /// The first frame, once it is complete. Its announced length is checked as soon as the header has arrived.
+    fn complete(&mut self) -> Result<Option<Bytes>, Fault> {
+        let Some(&[_, length @ ..]) = self.buffer.first_chunk::<FRAME_HEADER_BYTES>() else {
+            return Ok(None);
+        };
+        let length = u32::from_be_bytes(length) as usize;
+        if length > self.limits.bytes_max {
+            return Err(too_many_bytes(self.limits.bytes_max));
+        }
+        let end = FRAME_HEADER_BYTES + length;
+        if self.buffer.len() < end {
+            self.buffer.reserve(end - self.buffer.len());
+            return Ok(None);
+        }
+        let frame = self.buffer.split_to(end).freeze();
+        self.limits.check(&frame[FRAME_HEADER_BYTES..])?;
+        Ok(Some(frame))
+    }
+}

@@ -1,0 +1,179 @@
+//! Size and count limits of requests, checked on the encoded bytes before anything is decoded.
+//!
+//! An empty list item takes two bytes on the wire and up to several hundred in memory, so a byte limit alone does not bound
+//! memory. The limits are derived from the descriptors: a new call or list is covered without a line here. They are ceilings.
+//! Handlers have lower limits for most lists, and report those with the other invalid fields.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use prost::DecodeError;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
+
+use super::json::PROTOCOL;
+use super::{Fault, Reason};
+
+/// The largest request message.
+pub(crate) const REQUEST_BYTES_MAX: usize = 4 << 20;
+/// The largest message of a TaskTracker, which may report the results of all its slots at once.
+pub(crate) const SESSION_BYTES_MAX: usize = 64 << 20;
+/// Health checks and reflection requests hold only a name, and health checks need no token.
+const OTHER_BYTES_MAX: usize = 4 << 10;
+
+/// Jobs in one submit.
+pub(crate) const JOBS_MAX: usize = 10_000;
+/// Log lines in one message, of all executions together. Several times what any SDK sends.
+const LINES_MAX: usize = 65_536;
+/// Items of any other list of messages, and entries of a map: four times the slots of the largest TaskTracker.
+pub(super) const ENTRIES_MAX: usize = 16_384;
+/// Items of a list of numbers or strings. A TaskTracker may name 10,000 unacknowledged results.
+const SCALARS_MAX: usize = 65_536;
+/// No request type is recursive, which bounds the depth of every reader.
+const DEPTH_MAX: usize = 8;
+
+/// The limits of one call's request messages.
+#[derive(Debug)]
+pub(crate) struct CallLimits {
+    pub(crate) bytes_max: usize,
+    /// Whether the request is a stream, whose body stays open between messages.
+    pub(crate) is_stream: bool,
+    fields: Vec<Field>,
+    counters: usize,
+}
+
+/// A field that is a list or a map, or a message that contains one. All others are skipped.
+#[derive(Debug)]
+struct Field {
+    descriptor: FieldDescriptor,
+    number: u32,
+    /// None for a singular message.
+    count: Option<Count>,
+    fields: Vec<Field>,
+}
+
+/// Lists are counted across the whole request, because protobuf merges repeated occurrences of a singular message. Maps are
+/// counted for each list item, such as each job.
+#[derive(Debug)]
+struct Count {
+    counter: usize,
+    max: usize,
+    is_map: bool,
+}
+
+static CALLS: LazyLock<BTreeMap<String, CallLimits>> = LazyLock::new(|| {
+    let calls = PROTOCOL.services().flat_map(|service| service.methods().collect::<Vec<_>>());
+    let limits = |call: MethodDescriptor| {
+        let mut counters = 0;
+        let fields = counted_fields(&call.input(), &mut counters, 0);
+        let (bytes_max, is_stream) = (bytes_max(&call), call.is_client_streaming());
+        let path = format!("/{}/{}", call.parent_service().full_name(), call.name());
+        (path, CallLimits { bytes_max, is_stream, fields, counters })
+    };
+    calls.map(limits).collect()
+});
+
+static OTHER: CallLimits =
+    CallLimits { bytes_max: OTHER_BYTES_MAX, is_stream: false, fields: Vec::new(), counters: 0 };
+static REFLECTION: CallLimits =
+    CallLimits { bytes_max: OTHER_BYTES_MAX, is_stream: true, fields: Vec::new(), counters: 0 };
+
+impl CallLimits {
+    /// The limits of the gRPC call at this path.
+    pub(crate) fn of(path: &str) -> &'static CallLimits {
+        let other = || if path.starts_with("/grpc.reflection.") { &REFLECTION } else { &OTHER };
+        CALLS.get(path).unwrap_or_else(other)
+    }
+
+    /// Counts the items of an encoded message without decoding them.
+    ///
+    /// # Errors
+    /// If a list or map is too long, or the bytes are not protobuf.
+    pub(crate) fn check(&self, message: &[u8]) -> Result<(), Fault> {
+        scan(&self.fields, message, &mut vec![0; self.counters])
+    }
+}
+
+pub(crate) fn bytes_max(call: &MethodDescriptor) -> usize {
+    if call.parent_service().name() == "TaskTrackerService" { SESSION_BYTES_MAX } else { REQUEST_BYTES_MAX }
+}
+
+/// The most items that a list or map may have.
+pub(super) fn items_max(field: &FieldDescriptor) -> usize {
+    match (field.full_name(), field.kind()) {
+        ("raftsman.v1.SubmitRequest.jobs", _) => JOBS_MAX,
+        ("raftsman.v1.ExecutionLines.lines", _) => LINES_MAX,
+        (_, Kind::Message(_)) => ENTRIES_MAX,
+        _ => SCALARS_MAX,
+    }
+}
+
+pub(crate) fn too_many_bytes(max: usize) -> Fault {
+    let text = format!("the request is larger than {max} bytes; send several smaller requests");
+    Fault::not_applied(Reason::RequestTooLarge, text)
+}
+
+pub(super) fn too_many_items(field: &str, max: usize) -> Fault {
+    let text = format!("{field} has more than {max} items; send fewer in one request");
+    Fault::not_applied(Reason::RequestTooLarge, text)
+}
+
+fn counted_fields(message: &MessageDescriptor, counters: &mut usize, depth: usize) -> Vec<Field> {
+    assert!(depth < DEPTH_MAX, "{} is nested too deeply for a request", message.full_name());
+    let counted = |descriptor: FieldDescriptor| {
+        let fields = match descriptor.kind() {
+            Kind::Message(inner) => counted_fields(&inner, counters, depth + 1),
+            _ => Vec::new(),
+        };
+        let count = (descriptor.is_list() || descriptor.is_map()).then(|| {
+            *counters += 1;
+            Count { counter: *counters - 1, max: items_max(&descriptor), is_map: descriptor.is_map() }
+        });
+        let number = descriptor.number();
+        (count.is_some() || !fields.is_empty()).then_some(Field { descriptor, number, count, fields })
+    };
+    message.fields().filter_map(counted).collect()
+}
+
+fn scan(fields: &[Field], mut bytes: &[u8], counters: &mut [usize]) -> Result<(), Fault> {
+    while !fields.is_empty() && !bytes.is_empty() {
+        let (number, content) = next_field(&mut bytes).map_err(|error| {
+            Fault::not_applied(Reason::InvalidArgument, format!("the request cannot be read: {error}"))
+        })?;
+        let Some(field) = fields.iter().find(|field| field.number == number) else { continue };
+        if let Some(count) = &field.count {
+            counters[count.counter] += content.map_or(1, |content| items(&field.descriptor, content));
+            if counters[count.counter] > count.max {
+                return Err(too_many_items(field.descriptor.name(), count.max));
+            }
+            let inner = field.fields.iter().filter_map(|inner| inner.count.as_ref());
+            inner.filter(|inner| inner.is_map).for_each(|map| counters[map.counter] = 0);
+        }
+        scan(&field.fields, content.unwrap_or_default(), counters)?;
+    }
+    Ok(())
+}
+
+/// Skips one field. Returns its number, and its content if it is length-delimited.
+fn next_field<'a>(bytes: &mut &'a [u8]) -> Result<(u32, Option<&'a [u8]>), DecodeError> {
+    let (number, wire_type) = decode_key(bytes)?;
+    let before = *bytes;
+    skip_field(wire_type, number, bytes, DecodeContext::default())?;
+    if wire_type != WireType::LengthDelimited {
+        return Ok((number, None));
+    }
+    let mut content = &before[..before.len() - bytes.len()];
+    decode_varint(&mut content)?;
+    Ok((number, Some(content)))
+}
+
+/// How many items one length-delimited occurrence of a list holds: several if it is a packed list of numbers.
+fn items(field: &FieldDescriptor, content: &[u8]) -> usize {
+    match field.kind() {
+        Kind::Message(_) | Kind::String | Kind::Bytes => 1,
+        Kind::Float | Kind::Fixed32 | Kind::Sfixed32 => content.len() / 4,
+        Kind::Double | Kind::Fixed64 | Kind::Sfixed64 => content.len() / 8,
+        // The last byte of each varint.
+        _ => content.iter().filter(|byte| **byte < 0x80).count(),
+    }
+}
