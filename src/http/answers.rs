@@ -5,17 +5,26 @@ use axum::http::{HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
 use prost_reflect::DynamicMessage;
 use serde_json::{Value, json};
-use tonic::Status;
 
+use super::preconditions::Unmet;
 use crate::domain::Millis;
 use crate::wire::json::write;
-use crate::wire::{Certainty, ERROR_DOMAIN, Fault, NOT_APPLIED, OUTCOME_TRAILER, RETRYABLE};
+use crate::wire::{Certainty, ERROR_DOMAIN, Fault, NOT_APPLIED, OUTCOME_TRAILER, RETRYABLE, Reason};
 
 const JSON: &str = "application/json";
 
 pub(super) fn message(answer: &DynamicMessage) -> Response {
     let text = serde_json::to_string(&write(answer)).expect("its names are strings") + "\n";
     ([(CONTENT_TYPE, JSON)], text).into_response()
+}
+
+/// The message with an `error` beside its fields.
+pub(super) fn unmet(answer: &DynamicMessage, unmet: &Unmet) -> Response {
+    let mut body = write(answer);
+    let details = vec![error_info(&unmet.reason, "false")];
+    body.add("error", error(unmet.status, unmet.code, &unmet.message, &details));
+    let text = serde_json::to_string(&body).expect("its names are strings") + "\n";
+    (unmet.status, [(CONTENT_TYPE.as_str(), JSON), (OUTCOME_TRAILER, NOT_APPLIED)], text).into_response()
 }
 
 /// A call that was refused or failed.
@@ -28,21 +37,19 @@ impl IntoResponse for Failure {
     }
 }
 
-impl From<Fault> for Failure {
-    fn from(fault: Fault) -> Failure {
-        failure(&fault)
-    }
-}
-
-impl From<Status> for Failure {
-    fn from(status: Status) -> Failure {
-        failure(&status.into())
-    }
-}
-
 pub(super) fn failure(fault: &Fault) -> Failure {
-    let status = StatusCode::from_u16(fault.reason.http_status()).expect("a test reads them all");
-    let mut response = (status, [(CONTENT_TYPE, JSON)], format!("{}\n", told(fault))).into_response();
+    failure_as(status(fault.reason), fault)
+}
+
+pub(super) fn status(reason: Reason) -> StatusCode {
+    StatusCode::from_u16(reason.http_status()).expect("a test reads them all")
+}
+
+/// A failure for which HTTP has a more specific status than that of its reason.
+pub(super) fn failure_as(status: StatusCode, fault: &Fault) -> Failure {
+    let mut body = told(fault);
+    body["error"]["code"] = status.as_u16().into();
+    let mut response = (status, [(CONTENT_TYPE, JSON)], format!("{body}\n")).into_response();
     let headers = response.headers_mut();
     if let Some(delay) = fault.retry_after {
         headers.insert(RETRY_AFTER, delay.as_millis().div_ceil(1000).to_string().parse().expect("digits"));
@@ -56,10 +63,7 @@ pub(super) fn failure(fault: &Fault) -> Failure {
 /// The error model of gRPC's rich errors, with the names of their protos.
 pub(super) fn told(fault: &Fault) -> Value {
     let reason = fault.reason;
-    let mut details = vec![json!({
-        "@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": reason.as_str(), "domain": ERROR_DOMAIN,
-        "metadata": { RETRYABLE: reason.is_retryable().to_string() },
-    })];
+    let mut details = vec![error_info(reason.as_str(), &reason.is_retryable().to_string())];
     if !fault.violations.is_empty() {
         let violation =
             |wrong: &crate::domain::FieldError| json!({ "field": wrong.field, "description": wrong.problem });
@@ -72,10 +76,18 @@ pub(super) fn told(fault: &Fault) -> Value {
         let delay = Millis::from(delay).to_string();
         details.push(json!({ "@type": "type.googleapis.com/google.rpc.RetryInfo", "retry_delay": delay }));
     }
-    json!({ "error": {
-        "code": reason.http_status(), "status": status_name(reason.code()), "message": fault.message,
-        "details": details,
-    } })
+    json!({ "error": error(status(reason), reason.code(), &fault.message, &details) })
+}
+
+fn error(status: StatusCode, code: tonic::Code, message: &str, details: &[Value]) -> Value {
+    json!({ "code": status.as_u16(), "status": status_name(code), "message": message, "details": details })
+}
+
+fn error_info(reason: &str, retryable: &str) -> Value {
+    json!({
+        "@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": reason, "domain": ERROR_DOMAIN,
+        "metadata": { RETRYABLE: retryable },
+    })
 }
 
 /// `NOT_FOUND`, as all languages but Rust write it.
@@ -95,7 +107,6 @@ fn status_name(code: tonic::Code) -> String {
 mod tests {
     use super::*;
     use crate::domain::FieldError;
-    use crate::wire::Reason;
 
     #[test]
     fn every_reason_is_an_answer() {

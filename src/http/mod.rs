@@ -10,18 +10,21 @@ mod events;
 #[cfg(test)]
 mod openapi;
 mod page;
+mod preconditions;
 mod requests;
 mod rules;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::HeaderValue;
 use axum::http::header::{ALLOW, CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 
-use answers::{Failure, failure};
+use answers::{Failure, failure, failure_as};
 use call::Calls;
+use preconditions::Handling;
+use requests::Unread;
 use rules::{Found, RULES};
 
 use crate::wire::{Fault, Reason};
@@ -41,15 +44,20 @@ pub(crate) fn refused(fault: &Fault) -> Response {
     failure(fault).into_response()
 }
 
+/// The response to a request whose body did not arrive in time.
+pub(crate) fn timed_out(fault: &Fault) -> Response {
+    failure_as(StatusCode::REQUEST_TIMEOUT, fault).into_response()
+}
+
 async fn answer(State(calls): State<Calls>, request: Request) -> Response {
-    let mut response = asked(&calls, request).await.unwrap_or_else(IntoResponse::into_response);
+    let mut response = asked(calls, request).await.unwrap_or_else(IntoResponse::into_response);
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 
-async fn asked(calls: &Calls, request: Request) -> Result<Response, Failure> {
+async fn asked(calls: Calls, request: Request) -> Result<Response, Failure> {
     let (head, body) = request.into_parts();
     let path = head.uri.path();
     let (rule, values) = match RULES.find(&head.method, path) {
@@ -65,11 +73,14 @@ async fn asked(calls: &Calls, request: Request) -> Result<Response, Failure> {
             return Err(failure(&Fault::not_applied(Reason::PathUnknown, text)));
         }
     };
-    let message = requests::message(rule, values, &head, body).await?;
+    let handling = Handling::of(&head.headers);
+    let failed = |status: tonic::Status| handling.failure(&status.into());
+    let query = head.uri.query().unwrap_or_default().to_owned();
+    let frame = Unread { rule, values, query, headers: head.headers.clone() }.frame(body);
+    let mut answers = calls.call(&rule.call, head, frame).await.map_err(failed)?;
     if rule.call.is_server_streaming() {
-        let answers = calls.stream(&rule.call, head.extensions, message).await?;
         return Ok(events::response(answers));
     }
-    let answer = calls.unary(&rule.call, head, message).await?;
-    Ok(answers::message(&answer))
+    let missing = || failure(&Fault::unknown(Reason::Internal, "the call returned no response"));
+    Ok(handling.response(&answers.message().await.map_err(failed)?.ok_or_else(missing)?))
 }

@@ -10,6 +10,7 @@ use prost_reflect::{
 use serde_json::{Value, json};
 
 use super::events::PLACES;
+use super::preconditions::REVISION_FIELD;
 use super::rules::{Part, RULES, Rule, rules_of};
 use crate::wire::json::{BASE64, PROTOCOL, is_id, word};
 
@@ -55,7 +56,21 @@ fn document() -> Value {
         "servers": [{ "url": "/" }],
         "tags": tags,
         "paths": paths,
-        "components": { "schemas": types.all() },
+        // The empty requirement stands for a cluster with `auth.mode = "off"`.
+        "security": [{ "bearerToken": [] }, { "consoleCookie": [] }, {}],
+        "components": {
+            "schemas": types.all(),
+            "securitySchemes": {
+                "bearerToken": {
+                    "type": "http", "scheme": "bearer",
+                    "description": "A token from `raftsman auth create`. Required if `auth.mode` is `token`.",
+                },
+                "consoleCookie": {
+                    "type": "apiKey", "in": "cookie", "name": "raftsman-token",
+                    "description": "The same token, as the console's login stores it.",
+                },
+            },
+        },
     })
 }
 
@@ -125,6 +140,18 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Ty
         parameters.push(json!({
             "name": "Idempotency-Key", "in": "header", "schema": { "type": "string", "minLength": 1, "maxLength": 64 },
             "description": "Makes the call safe to repeat: the same key gets the first answer, for 24 h.",
+        }));
+    }
+    if input.get_field_by_name(REVISION_FIELD).is_some() {
+        parameters.push(json!({
+            "name": "If-Match", "in": "header", "schema": { "type": "string" },
+            "description": "The job's ETag. Returns 412 if the job has another revision. Implies `Prefer: handling=strict`.",
+        }));
+    }
+    if call.output().get_field_by_name("outcome").is_some() && call.name() != "SubmitJob" {
+        parameters.push(json!({
+            "name": "Prefer", "in": "header", "schema": { "type": "string", "examples": ["handling=strict"] },
+            "description": "`handling=strict` returns 404 or 409 instead of 200 if the operation could not take effect.",
         }));
     }
     let goes_on = PLACES.iter().any(|place| input.get_field_by_name(place.of_request).is_some());
