@@ -11,6 +11,7 @@ export default {
   'alarm.memory': '占用内存 {value}', 'alarm.feedback_backlog': '待发送的反馈已达上限的 {value}', 'alarm.token_expiry': '令牌即将过期或已过期', 'alarm.open_ports': '其他机器可以不经验证访问此 JobTracker',
 
   'limit.reclaims_max': '运行被收回超过此次数后不再重试', 'limit.request_window': '请求编号的保留时间', 'limit.finished_kept': '已结束运行的保留时间', 'limit.finished_runs_max': '每个节点组保留的已结束运行数',
+  'limit.dead_kept': '未处理的重试耗尽的运行不受已结束运行保留限制的时长', 'limit.dead_runs_max': '每个节点组中不受已结束运行保留限制的未处理重试耗尽的运行数',
   'limit.offline_kept': '离线 TaskTracker 的显示时间', 'limit.client_kept': '未使用的客户端会话的保留时间', 'limit.biz_log_bytes_max': '一次执行的业务日志字节数；超出部分只计数，不保存',
   'limit.feedback_max': '每组 JobClient 等待的反馈数和死信数；超出部分丢弃', 'limit.feedback_kept': '反馈的保留时间', 'limit.feedback_tries_max': '处理失败多少次后反馈成为死信', 'limit.job_log_kept': '任务日志的保留时间',
   'limit.job_log_bytes_max': '任务日志的总大小；先删除最早的', 'limit.node_events_kept': '节点上下线记录的保留时间', 'limit.node_events_max': '节点上下线记录的数量；先删除最早的', 'limit.stats_kept': '监控数据的保留时间',

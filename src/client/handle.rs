@@ -79,6 +79,7 @@ pub struct JobHandle {
     job_id: String,
     outcome: SubmitOutcome,
     revision: u64,
+    unchanged: bool,
     log_index: u64,
     replayed: bool,
     /// What becomes of it, if it was saved.
@@ -95,6 +96,7 @@ impl JobHandle {
                 job_id: String::new(),
                 outcome: SubmitOutcome::SavedLocally,
                 revision: 0,
+                unchanged: false,
                 log_index: 0,
                 replayed: false,
                 fate: Some(fate),
@@ -122,6 +124,7 @@ impl JobHandle {
             job_id: result.job_id,
             outcome,
             revision: result.revision,
+            unchanged: result.unchanged,
             log_index,
             replayed,
             fate: None,
@@ -155,6 +158,11 @@ impl JobHandle {
     /// 1 for a new job.
     pub fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// With [`SubmitOutcome::Replaced`]: whether the periodic job already had this specification and was left untouched.
+    pub fn unchanged(&self) -> bool {
+        self.unchanged
     }
 
     /// Where the submit was committed.

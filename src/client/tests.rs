@@ -78,7 +78,7 @@ impl Cluster {
         }
         self.jobs.push(job.clone());
         let (outcome, job_id) = (pb::SubmitOutcome::Accepted.into(), format!("{}.0", self.jobs.len()));
-        pb::SubmitResult { outcome, job_id, revision: 1, refusal: None }
+        pb::SubmitResult { outcome, job_id, revision: 1, ..Default::default() }
     }
 }
 
@@ -193,6 +193,13 @@ impl JobService for FakeJobs {
     }
 
     async fn retry(&self, _: Request<pb::RetryRequest>) -> Result<Response<pb::RetryResponse>, Status> {
+        Err(Status::unimplemented("not in these stories"))
+    }
+
+    async fn dismiss_run(
+        &self,
+        _: Request<pb::DismissRunRequest>,
+    ) -> Result<Response<pb::DismissRunResponse>, Status> {
         Err(Status::unimplemented("not in these stories"))
     }
 

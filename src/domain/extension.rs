@@ -123,7 +123,10 @@ pub(crate) use extension;
 
 extension! {
     /// Fields of a [`JobSpec`](super::JobSpec) from feature level 7 on.
-    pub struct JobExtension {}
+    pub struct JobExtension {
+        /// The caller of a submit that may replace a job, for the audit log. It is not stored with the job.
+        [tag 1, level 7] actor: Option<Box<super::Actor>> = None,
+    }
 }
 
 extension! {

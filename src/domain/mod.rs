@@ -16,6 +16,7 @@ mod job;
 mod job_patch;
 mod names;
 mod redact;
+mod resubmission;
 mod retry;
 mod schedule;
 mod secret_params;

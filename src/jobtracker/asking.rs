@@ -58,7 +58,8 @@ impl Asking {
         child.ok().flatten().unwrap_or_default()
     }
 
-    fn actor(self) -> Actor {
+    /// The caller as the audit log records it.
+    pub fn actor(self) -> Actor {
         let from = self.from.map(|from| from.to_canonical().to_string());
         Actor { who: self.who, from: from.unwrap_or_default() }
     }

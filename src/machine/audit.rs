@@ -1,22 +1,22 @@
 //! The audit: who changed what by hand, from where and why, and what came of it. Written with the act itself, so that none is
 //! without it and nothing is in it that did not happen; kept for a time and up to a number.
 //!
-//! Records are numbered without a gap, so that the oldest is found without looking for it. Not here: submits, of which there are
-//! too many: a job knows itself who made it.
+//! Records are numbered without a gap, so that the oldest is found without looking for it. A submit is recorded only
+//! if it replaces a job: there are too many others, and a job records its submitter.
 
 use serde::{Deserialize, Serialize};
 
 use super::base::BaseError;
 use super::change::Change;
-use super::command::{Command, JobRef, RetryOf};
+use super::command::{Command, JobRef, RetryOf, RunRef};
 use super::key::Key;
 use super::limits::{FIELDS, Limits};
 use super::reply::{ActAnswer, CancelAnswer, Reply, UpdateAnswer};
 use super::row::Row;
 use super::token::SetToken;
 use crate::domain::{
-    Actor, AlarmRule, AlarmSubject, Identity, JobId, NodeGroup, Role, RunId, Scope, TaskId, Timestamp,
-    TokenId,
+    Actor, AlarmRule, AlarmSubject, Identity, JobId, JobSpec, NodeGroup, Role, RunId, Scope, TaskId,
+    Timestamp, TokenId,
 };
 
 /// An act that changed something.
@@ -68,6 +68,10 @@ pub enum JobDeed {
     Deleted,
     /// It has this revision now.
     Updated(u32),
+    /// A submit replaced the job, which has this revision now.
+    Replaced(u32),
+    /// This dead run was dismissed.
+    Dismissed(RunId),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -171,8 +175,12 @@ impl Before {
             Command::Update(update) => find(change, &update.job)?,
             Command::Terminate(terminate) => Some(terminate.run.job),
             Command::Retry(retry) => match &retry.of {
-                RetryOf::Run(run) => Some(run.job),
+                RetryOf::Run(run) | RetryOf::Unresolved(run) => Some(run.job),
                 RetryOf::LastDead(job) => find(change, job)?,
+            },
+            Command::Dismiss(dismiss) => match &dismiss.run {
+                RunRef::Id(run) => Some(run.job),
+                RunRef::LastDead(job) => find(change, job)?,
             },
             _ => None,
         };
@@ -197,9 +205,7 @@ impl Before {
             signed: signed.to_owned(),
             reason: reason.to_owned(),
         };
-        let number = change.audit().next;
-        change.audit().next += 1;
-        change.put_new(Key::Audit(number), Row::Audit(Box::new(row)));
+        append(change, row);
     }
 
     fn deed(self, change: &Change<'_>, act: &Command, reply: &Reply) -> Option<Deed> {
@@ -215,6 +221,7 @@ impl Before {
             (_, Reply::Updated(UpdateAnswer::Updated(_, revision))) => on_job(JobDeed::Updated(*revision)),
             (_, Reply::Acted(ActAnswer::Triggered(run))) => on_job(JobDeed::Triggered(*run)),
             (_, Reply::Acted(ActAnswer::Deleted(_))) => on_job(JobDeed::Deleted),
+            (_, Reply::Acted(ActAnswer::Dismissed(run))) => on_job(JobDeed::Dismissed(*run)),
             // It may be that the job had nothing left to go on with.
             (Command::Suspend(_), Reply::Acted(ActAnswer::Suspended(_) | ActAnswer::Ended(_))) => {
                 on_job(JobDeed::Suspended)
@@ -266,6 +273,25 @@ impl Before {
     }
 }
 
+/// Records that a submit replaced a job, which now has this revision.
+pub(super) fn write_replacement(
+    change: &mut Change<'_>,
+    actor: &Actor,
+    (id, spec): (JobId, &JobSpec),
+    revision: u32,
+) {
+    let job = AuditedJob { id, node_group: spec.node_group.clone(), task_id: spec.task_id.clone() };
+    let deed = Deed::Job(job, JobDeed::Replaced(revision));
+    let (at, actor) = (change.now(), actor.clone());
+    append(change, AuditRow { at, actor, deed, signed: String::new(), reason: String::new() });
+}
+
+fn append(change: &mut Change<'_>, row: AuditRow) {
+    let number = change.audit().next;
+    change.audit().next += 1;
+    change.put_new(Key::Audit(number), Row::Audit(Box::new(row)));
+}
+
 fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
     match job {
         JobRef::Id(id) => Ok(Some(*id)),
@@ -279,6 +305,7 @@ fn said(act: &Command) -> (&str, &str) {
         Command::Cancel(it) => ("", &it.reason),
         Command::Terminate(it) => ("", &it.reason),
         Command::Retry(it) => ("", &it.reason),
+        Command::Dismiss(it) => ("", &it.reason),
         Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {
             ("", &it.reason)
         }
@@ -330,6 +357,8 @@ impl Deed {
                 JobDeed::Triggered(_) => "job trigger",
                 JobDeed::Deleted => "job delete",
                 JobDeed::Updated(_) => "job update",
+                JobDeed::Replaced(_) => "job submit",
+                JobDeed::Dismissed(_) => "job dismiss",
             },
             Deed::Group(_, deed) => match deed {
                 GroupDeed::Paused => "group pause",
@@ -363,7 +392,7 @@ impl Deed {
     /// To what it was done: a job, a run, a TaskTracker, a token and so on; empty if to the whole cluster.
     pub fn target(&self) -> String {
         match self {
-            Deed::Job(_, JobDeed::Terminated(run)) => run.to_string(),
+            Deed::Job(_, JobDeed::Terminated(run) | JobDeed::Dismissed(run)) => run.to_string(),
             Deed::Job(job, _) => job.id.to_string(),
             Deed::Group(group, _) => group.to_string(),
             Deed::TaskTracker(_, identity, _) => identity.to_string(),

@@ -101,6 +101,8 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
         what_is_deleted_is_unknown,
         instants_are_settled_once_and_in_order,
         the_finished_index_mirrors_the_ledger,
+        protected_runs_are_dead,
+        queued_retries_follow_a_live_run,
         the_job_log_is_about_what_is_known,
         answers_lie_in_their_window,
         request_ages_mirror_requests,
@@ -127,6 +129,7 @@ struct Rows {
     periodic: BTreeMap<JobId, Arc<PeriodicRow>>,
     ledger: BTreeMap<RunId, Arc<LedgerRow>>,
     finished: BTreeSet<(NodeGroup, Timestamp, RunId)>,
+    dead_runs: BTreeSet<(NodeGroup, Timestamp, RunId)>,
     /// What each line takes.
     job_log: BTreeMap<(RunId, Position), u64>,
     trackers: BTreeMap<(NodeGroup, Identity), Arc<TrackerRow>>,
@@ -175,6 +178,9 @@ impl Rows {
             (Key::Finished(group, at, first), Row::Finished(runs)) => {
                 let runs = finished::runs_of(first, runs);
                 self.finished.extend(runs.into_iter().map(|run| (group.clone(), at, run)));
+            }
+            (Key::DeadRun(group, at, run), Row::DeadRun) => {
+                self.dead_runs.insert((group, at, run));
             }
             (Key::JobLog(run, position), Row::JobLog(row)) => {
                 self.job_log.insert((run, position), job_log::cost(&row));
@@ -228,6 +234,11 @@ impl Rows {
 
     fn ledger_of(&self, job: JobId) -> impl Iterator<Item = (&RunId, &Arc<LedgerRow>)> {
         self.ledger.range(RunId { job, number: 0 }..=RunId { job, number: u64::MAX })
+    }
+
+    /// The entries of both tables that order finished runs by their end.
+    fn ended(&self) -> impl Iterator<Item = &(NodeGroup, Timestamp, RunId)> {
+        self.finished.iter().chain(&self.dead_runs)
     }
 
     fn is_alive(&self, job: JobId) -> bool {
@@ -564,7 +575,7 @@ fn the_finished_index_mirrors_the_ledger(rows: &Rows, found: &mut Vec<Violation>
         }
     }
     let mut actual = BTreeSet::new();
-    for (group, ended, run) in rows.finished.iter().filter(|(_, _, run)| !run.is_whole()) {
+    for (group, ended, run) in rows.ended().filter(|(_, _, run)| !run.is_whole()) {
         *kept.entry(group.clone()).or_default() += 1;
         if !actual.insert((*ended, *run)) {
             found.push(Violation::Run(*run, "it is in the index of finished runs twice".into()));
@@ -583,6 +594,26 @@ fn the_finished_index_mirrors_the_ledger(rows: &Rows, found: &mut Vec<Violation>
         let is = kept.get(group).copied().unwrap_or_default();
         if row.kept != is {
             found.push(Violation::Kept(group.clone(), row.kept, is));
+        }
+    }
+}
+
+fn protected_runs_are_dead(rows: &Rows, found: &mut Vec<Violation>) {
+    for (_, _, run) in &rows.dead_runs {
+        if rows.ledger.get(run).is_none_or(|row| row.fate != Fate::Dead || row.extension.dismissed) {
+            found.push(Violation::Run(
+                *run,
+                "it is in the dead-run table but is dismissed or not dead".into(),
+            ));
+        }
+    }
+}
+
+/// Only the end of an earlier run starts a queued retry.
+fn queued_retries_follow_a_live_run(rows: &Rows, found: &mut Vec<Violation>) {
+    for (run, _) in rows.live.iter().filter(|(_, live)| live.is_queued()) {
+        if rows.live_of(run.job).next().is_some_and(|(first, _)| first == run) {
+            found.push(Violation::Run(*run, "it is queued, but no earlier run of its job is live".into()));
         }
     }
 }
@@ -681,7 +712,7 @@ fn feedback_is_of_ended_runs_and_adds_up(rows: &Rows, found: &mut Vec<Violation>
             FeedbackState::Dead { .. } => *dead += 1,
         }
         let agrees = rows.ledger.get(run).is_none_or(|ledger| {
-            let same_end = (ledger.fate, ledger.ended, ledger.due) == (row.fate, row.ended, row.due);
+            let same_end = (ledger.fate, ledger.ended, ledger.planned()) == (row.fate, row.ended, row.due);
             same_end && (&ledger.result, &ledger.error) == (&row.result, &row.error)
         });
         if rows.live.contains_key(run) || !agrees {
@@ -730,6 +761,9 @@ fn indexes_mirror_rows(tables: &Tables, rows: &Rows, found: &mut Vec<Violation>)
         let key = Key::Feedback(group.clone(), *run);
         rebuilt.update(&key, None, Some(&Row::Feedback(Arc::clone(row))));
     }
+    for (group, ended, run) in &rows.dead_runs {
+        rebuilt.update(&Key::DeadRun(group.clone(), *ended, *run), None, Some(&Row::DeadRun));
+    }
     for (group, hold) in &rows.paused {
         rebuilt.update(&Key::Paused(group.clone()), None, Some(&Row::Paused(Box::new(hold.clone()))));
     }
@@ -743,7 +777,7 @@ fn indexes_mirror_rows(tables: &Tables, rows: &Rows, found: &mut Vec<Violation>)
         tables.kept_runs.mirrors(group, row, oldest.map(|(_, ended, _)| *ended))
     };
     let is_counted = |(group, _, _): &(NodeGroup, Timestamp, RunId)| rows.groups.contains_key(group);
-    if !(rows.groups.iter().all(mirrors) && rows.finished.iter().all(is_counted)) {
+    if !(rows.groups.iter().all(mirrors) && rows.ended().all(is_counted)) {
         found.push(Violation::IndexDiffers("kept runs"));
     }
 }
@@ -772,7 +806,7 @@ fn ids_are_unique_and_past(tables: &Tables, rows: &Rows, found: &mut Vec<Violati
 /// Runs are forgotten and counters are not, so a counter may be above what is left, never below.
 fn counters_hold_what_the_runs_show(rows: &Rows, found: &mut Vec<Violation>) {
     let mut shown = BTreeMap::<NodeGroup, GroupRow>::new();
-    for (group, _, run) in &rows.finished {
+    for (group, _, run) in rows.ended() {
         let Some(row) = rows.ledger.get(run) else { continue };
         let group = shown.entry(group.clone()).or_default();
         tally(group, row.fate);

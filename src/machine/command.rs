@@ -72,6 +72,7 @@ pub enum Command {
     Guarded(Guarded),
     Note(Note),
     Forget(Forget),
+    Dismiss(Dismiss),
 }
 
 /// How a mutating request is recognised when it comes again.
@@ -159,6 +160,25 @@ pub struct Retry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RetryOf {
     Run(RunId),
+    /// The last dead run of a job.
+    LastDead(JobRef),
+    /// This run, unless it was already retried or dismissed. From feature level 7 on.
+    Unresolved(RunId),
+}
+
+/// Takes a dead run out of the dead queue.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Dismiss {
+    pub request: RequestKey,
+    pub run: RunRef,
+    /// For the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
+    pub reason: String,
+}
+
+/// A run, named directly or through its job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RunRef {
+    Id(RunId),
     /// The last dead run of a job.
     LastDead(JobRef),
 }

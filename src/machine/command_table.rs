@@ -1,7 +1,7 @@
 //! The properties of every command, in one table. A command without a line does not compile.
 
 use super::Command;
-use super::command::{RequestKey, SetAlarms, Update};
+use super::command::{RequestKey, Retry, RetryOf, SetAlarms, Update};
 use super::level::{AUDIT, EXTENSIONS, FIRST, FORGET, ONCE, TOKENS};
 use super::token::SetToken;
 use crate::domain::AlarmRule;
@@ -92,6 +92,7 @@ command_table! {
     By              46   AUDIT   Request  Unneeded       No;
     Note            47   AUDIT   Request  Unneeded       Yes;
     Forget          48   FORGET  Drain    Unneeded       No;
+    Dismiss         49   EXTENSIONS Request OwnKey       Yes;
     // `Guarded` is audited if the command that it wraps is.
     Guarded         55   EXTENSIONS Request OwnKey       No;
     DispatchOnly    60   EXTENSIONS Drain Unneeded       No;
@@ -156,6 +157,7 @@ impl Command {
                 told.told.iter().map(|told| level_of_rule(told.rule)).max().unwrap_or(FIRST)
             }
             Command::Guarded(guarded) => guarded.act.level(),
+            Command::Retry(Retry { of: RetryOf::Unresolved(_), .. }) => EXTENSIONS,
             Command::Once(once) => once.act.level(),
             Command::By(by) => by.act.level(),
             _ => FIRST,
@@ -170,6 +172,7 @@ impl Command {
             Command::Cancel(it) => &it.request,
             Command::Terminate(it) => &it.request,
             Command::Retry(it) => &it.request,
+            Command::Dismiss(it) => &it.request,
             Command::Update(it) => &it.request,
             Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {
                 &it.request

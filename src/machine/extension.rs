@@ -2,21 +2,41 @@
 //! when the cluster has reached the line's level. The blocks of jobs and patches are in [`crate::domain::extension`].
 
 use crate::domain::extension::extension;
+use crate::domain::{Millis, Timestamp};
 
 extension! {
     /// Further fields of a [`LiveRun`](super::row::LiveRun).
-    pub struct LiveExtension {}
+    pub struct LiveExtension {
+        /// For a manual retry: the planned time of the run that it retries.
+        [tag 1, level 7] planned: Option<Timestamp> = None,
+        /// The number of the run that this one resolves, provided that it starts.
+        [tag 2, level 7] resolves: Option<u64> = None,
+    }
 }
 
 extension! {
     /// Further fields of a [`LedgerRow`](super::row::LedgerRow).
-    pub struct LedgerExtension {}
+    pub struct LedgerExtension {
+        /// For a manual retry: the planned time of the run that it retried.
+        [tag 1, level 7] planned: Option<Timestamp> = None,
+        /// The number of the latest run that retried this one.
+        [tag 2, level 7] retried_by: Option<u64> = None,
+        /// Whether an operator dismissed this dead run.
+        [tag 3, level 7] dismissed: bool = false,
+        /// A retry ended without having started, so the job log's record of a retry does not count.
+        [tag 4, level 7] retry_withdrawn: bool = false,
+    }
 }
 
 extension! {
     /// Further [`Limits`](super::limits::Limits).
     #[derive(Copy)]
-    pub struct LimitsExtension {}
+    pub struct LimitsExtension {
+        /// How long an unresolved dead run is exempt from the limits of finished runs.
+        [tag 1, level 7] dead_kept: Millis = Millis::from_secs(30 * 24 * 3600),
+        /// How many unresolved dead runs of a node group are exempt. Each takes about 50 bytes of memory.
+        [tag 2, level 7] dead_runs_max: u64 = 100_000,
+    }
 }
 
 extension! {

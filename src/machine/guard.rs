@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::base::BaseError;
-use super::command::{JobRef, RetryOf, Update};
+use super::command::{JobRef, RetryOf, RunRef, Update};
 use super::reply::Refusal;
 use super::{Command, JobState, Rows};
 use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId};
@@ -150,8 +150,12 @@ fn target(command: &Command) -> Option<JobRef> {
     Some(match command {
         Command::Cancel(cancel) => cancel.job.clone(),
         Command::Terminate(terminate) => JobRef::Id(terminate.run.job),
+        Command::Dismiss(dismiss) => match &dismiss.run {
+            RunRef::Id(run) => JobRef::Id(run.job),
+            RunRef::LastDead(job) => job.clone(),
+        },
         Command::Retry(retry) => match &retry.of {
-            RetryOf::Run(run) => JobRef::Id(run.job),
+            RetryOf::Run(run) | RetryOf::Unresolved(run) => JobRef::Id(run.job),
             RetryOf::LastDead(job) => job.clone(),
         },
         Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {

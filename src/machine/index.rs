@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use super::by_id::ById;
 use super::command::RunClass;
+use super::dead_runs::DeadRuns;
 use super::key::Key;
 use super::limits::PLAN_AHEAD_MIN;
 use super::row::{FeedbackRow, FeedbackState, LiveRun, LiveState, PeriodicRow, Rhythm, Row};
@@ -67,6 +68,7 @@ pub struct Indexes {
     feedback: BTreeMap<NodeGroup, FeedbackGroup>,
     /// All feedback by its age, for expiry.
     feedback_ages: BTreeSet<(Timestamp, NodeGroup, RunId)>,
+    dead_runs: DeadRuns,
 }
 
 /// The feedback of one group of JobClients.
@@ -390,6 +392,10 @@ impl Indexes {
         self.feedback.iter()
     }
 
+    pub(super) fn dead_runs(&self) -> &DeadRuns {
+        &self.dead_runs
+    }
+
     /// Feedback of runs that ended before then, the oldest first.
     pub(super) fn feedback_before(&self, end: Timestamp) -> impl Iterator<Item = (&NodeGroup, RunId)> {
         let old = self.feedback_ages.iter().take_while(move |(ended, _, _)| *ended < end);
@@ -423,6 +429,7 @@ impl Indexes {
             ("feedback", self.feedback == other.feedback),
             ("feedback ages", self.feedback_ages == other.feedback_ages),
             ("by group", self.by_group == other.by_group),
+            ("dead runs", self.dead_runs == other.dead_runs),
         ];
         same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect()
     }
@@ -436,6 +443,7 @@ impl Indexes {
                 | Key::Tracker(..)
                 | Key::Paused(_)
                 | Key::Feedback(..)
+                | Key::DeadRun(..)
                 | Key::Token(_)
         )
     }
@@ -493,6 +501,10 @@ impl Indexes {
                     self.insert_feedback(group, *run, row);
                 }
             }
+            Key::DeadRun(group, ended, run) => match new {
+                Some(_) => self.dead_runs.insert(group, *ended, *run),
+                None => self.dead_runs.remove(group, *ended, *run),
+            },
             Key::Mark(_)
             | Key::Meta
             | Key::Job(_)

@@ -113,6 +113,7 @@ fn table_name(table: u8) -> String {
         tag::PERIODIC => "schedules",
         tag::LEDGER => "finished_runs",
         tag::FINISHED => "finished_index",
+        tag::DEAD_RUN => "dead_runs",
         tag::JOB_LOG => "job_log",
         tag::TRACKER => "tasktrackers",
         tag::GROUP => "node_groups",

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
+use super::dead_runs::DeadRuns;
 use super::row::{GroupRow, Row};
 use crate::domain::{NodeGroup, Timestamp};
 
@@ -38,23 +39,24 @@ impl KeptRuns {
         }
     }
 
-    pub(super) fn of(&self, group: &NodeGroup) -> u64 {
-        self.0.lock().get(group).map_or(0, |kept| kept.runs)
+    /// The runs of a group that count towards `finished_runs_max`.
+    pub(super) fn of(&self, group: &NodeGroup, dead: &DeadRuns) -> u64 {
+        self.total(Some(group)) - dead.count(group)
     }
 
     /// How many are kept of one group, or of all.
     pub(super) fn total(&self, group: Option<&NodeGroup>) -> u64 {
         match group {
-            Some(group) => self.of(group),
+            Some(group) => self.0.lock().get(group).map_or(0, |kept| kept.runs),
             None => self.0.lock().values().map(|kept| kept.runs).sum(),
         }
     }
 
     /// The groups that have more runs than that, or may have some that ended before `end`.
-    pub(super) fn to_forget(&self, end: Timestamp, runs_max: u64) -> Vec<NodeGroup> {
+    pub(super) fn to_forget(&self, end: Timestamp, runs_max: u64, dead: &DeadRuns) -> Vec<NodeGroup> {
         let groups = self.0.lock();
-        let has_some = |kept: &Kept| kept.runs > runs_max || kept.since < end;
-        groups.iter().filter(|(_, kept)| has_some(kept)).map(|(group, _)| group.clone()).collect()
+        let has_some = |group, kept: &Kept| kept.runs - dead.count(group) > runs_max || kept.since < end;
+        groups.iter().filter(|(group, kept)| has_some(*group, kept)).map(|(group, _)| group.clone()).collect()
     }
 
     /// When the oldest run ended, or earlier.
@@ -67,6 +69,11 @@ impl KeptRuns {
         if let Some(kept) = self.0.lock().get_mut(group) {
             kept.since = since;
         }
+    }
+
+    /// A run that ended at this earlier time was added.
+    pub(super) fn include(&self, group: &NodeGroup, ended: Timestamp) {
+        self.begin_at(group, self.since(group).min(ended));
     }
 
     /// Whether that is what it knows of the group, whose oldest run ended then.

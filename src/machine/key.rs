@@ -56,6 +56,8 @@ pub enum Key {
     Token(TokenId),
     /// Counted from 0, without a gap.
     Audit(u64),
+    /// A dead run that has its own retention limits, by the time of its end. It is not in [`Key::Finished`] meanwhile.
+    DeadRun(NodeGroup, Timestamp, RunId),
 }
 
 /// The stored tags, one a table.
@@ -90,6 +92,7 @@ pub(crate) mod tag {
     pub(crate) const SILENCE: u8 = 37;
     pub(crate) const TOKEN: u8 = 38;
     pub(crate) const AUDIT: u8 = 39;
+    pub(crate) const DEAD_RUN: u8 = 40;
 }
 
 impl Key {
@@ -125,6 +128,7 @@ impl Key {
             Key::Silence(..) => tag::SILENCE,
             Key::Token(_) => tag::TOKEN,
             Key::Audit(_) => tag::AUDIT,
+            Key::DeadRun(..) => tag::DEAD_RUN,
         }
     }
 
@@ -150,7 +154,7 @@ impl Key {
                 name(out, task.as_str());
             }
             Key::Live(run) | Key::Ledger(run) => run_id(out, *run),
-            Key::Finished(group, at, run) => {
+            Key::Finished(group, at, run) | Key::DeadRun(group, at, run) => {
                 name(out, group.as_str());
                 number(out, at.as_millis());
                 run_id(out, *run);
@@ -246,6 +250,7 @@ impl Key {
                 (Key::first_feedback(), Key::first_feedback_group()),
                 (Key::first_paused(), Key::alarms().0),
                 Key::tokens(),
+                (Key::DeadRun(first_group_name(), Timestamp::ZERO, RunId::default()), Key::end()),
             ],
         ]
     }
@@ -324,7 +329,8 @@ impl Key {
 
     /// After every key of this version.
     pub fn end() -> Key {
-        Key::Audit(u64::MAX)
+        let last = NodeGroup::new("\u{10ffff}".repeat(64)).expect("64 printable characters are a name");
+        Key::DeadRun(last, Timestamp::MAX, RunId::default())
     }
 
     /// The alarms of a rule, up to but without the second key.
@@ -397,6 +403,7 @@ impl Key {
                 Key::Silence(rule, subject.map(AlarmSubject::new).transpose().ok()?)
             }
             tag::AUDIT => Key::Audit(rest.number()?),
+            tag::DEAD_RUN => Key::DeadRun(NodeGroup::new(rest.name()?).ok()?, rest.time()?, rest.run_id()?),
             tag::TOKEN => Key::Token(TokenId::new(rest.name()?).ok()?),
             _ => return None,
         };
@@ -514,6 +521,11 @@ mod tests {
             any_name().prop_map(|r| Key::Request(RequestId::new(r).unwrap())),
             (any_time(), any_name()).prop_map(|(at, r)| Key::RequestAge(at, RequestId::new(r).unwrap())),
             any::<u64>().prop_map(|id| Key::Deleted(JobId::from_u64(id))),
+            (any_name(), any_time(), any_run()).prop_map(|(g, at, run)| Key::DeadRun(
+                NodeGroup::new(g).unwrap(),
+                at,
+                run
+            )),
             (any_name(), any_run()).prop_map(|(g, run)| Key::Feedback(NodeGroup::new(g).unwrap(), run)),
             any_name().prop_map(|g| Key::FeedbackGroup(NodeGroup::new(g).unwrap())),
             any::<u64>().prop_map(|at| Key::NodeEvent(Position::from_u64(at))),

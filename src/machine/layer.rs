@@ -291,6 +291,7 @@ fn payload_bytes(row: &Row) -> usize {
         | Row::Client(_)
         | Row::Request(_)
         | Row::RequestAge
+        | Row::DeadRun
         | Row::Deleted(_)
         | Row::NodeEvent(_)
         | Row::LogAge(_)

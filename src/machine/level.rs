@@ -12,7 +12,7 @@
 //! | 4 | the release with an audit | `By`: who wanted an act is in the log, and `Note` what no other command does; the limits of the audit; who submitted a job, and its secret params; alarms that the first release does not know |
 //! | 5 | the release that forgets in ranges | `Expire` takes jobs away together that lie side by side |
 //! | 6 | the release whose leader looks for what is old | `Forget`: replicas do not read the jobs that they forget |
-//! | 7 | the release with extension blocks | Extension blocks in commands and rows; `Guarded`: scope checks; the alarm `token_expiry` |
+//! | 7 | the release with extension blocks | Extension blocks in commands and rows; `Guarded`: scope checks; the alarm `token_expiry`; `Dismiss`, the dead-run table and queued retries; unchanged and audited replacements |
 
 /// The level of a cluster that the first release made, and where every log begins.
 pub const FIRST: u32 = 1;

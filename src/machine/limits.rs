@@ -324,6 +324,20 @@ pub const FIELDS: &[LimitField] = &[
         get: |limits| limits.group_waiting_max,
         set: |limits, value| limits.group_waiting_max = value,
     },
+    LimitField {
+        name: "dead_kept",
+        unit: LimitUnit::Millis,
+        meaning: "how long a run in the dead queue is exempt from the limits of finished runs",
+        get: |limits| limits.extension.dead_kept.get(),
+        set: |limits, value| limits.extension.dead_kept = Millis::new(value),
+    },
+    LimitField {
+        name: "dead_runs_max",
+        unit: LimitUnit::Count,
+        meaning: "how many runs in a node group's dead queue are exempt from the limits of finished runs",
+        get: |limits| limits.extension.dead_runs_max,
+        set: |limits, value| limits.extension.dead_runs_max = value,
+    },
 ];
 
 impl LimitField {

@@ -21,7 +21,7 @@ pub enum Reply {
     Cancelled(CancelAnswer),
     Terminating(ExecutionId),
     Retried(RunId),
-    /// What became of Suspend, Resume, Trigger or Delete.
+    /// What became of Suspend, Resume, Trigger, Delete or Dismiss.
     Acted(ActAnswer),
     Updated(UpdateAnswer),
     /// Whether a pause, a drain or a number of slots changed anything; else it was so before.
@@ -59,6 +59,8 @@ pub enum SubmitAnswer {
     Conflict(JobId),
     /// It was refused before it came into the log.
     Refused,
+    /// The live periodic job already has this specification, as this revision; nothing changed.
+    Unchanged(JobId, u32),
 }
 
 /// LTS's "job may be running", made exact.
@@ -99,6 +101,8 @@ pub enum ActAnswer {
     /// It had ended like this; nothing changed.
     AlreadyFinished(JobId, Fate),
     NotFound,
+    /// This dead run has left the dead queue.
+    Dismissed(RunId),
 }
 
 /// LTS's "deleted or running", made exact.
@@ -143,6 +147,8 @@ pub struct Push {
     pub run: RunId,
     pub spec: Arc<JobSpec>,
     pub due: Timestamp,
+    /// The scheduled time that the run stands for; earlier than `due` for a manual retry.
+    pub planned: Timestamp,
     /// Until when the first attempt may begin.
     pub start_by: Option<Timestamp>,
     /// 1 for the first attempt.
@@ -209,6 +215,10 @@ pub enum Refusal {
     OutOfScope(String),
     /// The job with this id or task id does not exist, or is outside the scope of the caller's token.
     NoJobInScope(String),
+    /// Only a dead run can be dismissed.
+    NotDead(RunId),
+    AlreadyRetried(RunId),
+    AlreadyDismissed(RunId),
 }
 
 impl fmt::Display for Refusal {
@@ -235,6 +245,9 @@ impl fmt::Display for Refusal {
             Refusal::UnknownRun(run) => write!(f, "run {run} is unknown or expired"),
             Refusal::NotExecuting(run) => write!(f, "run {run} is not executing"),
             Refusal::StillLive(run) => write!(f, "run {run} has not finished"),
+            Refusal::NotDead(run) => write!(f, "run {run} is not dead"),
+            Refusal::AlreadyRetried(run) => write!(f, "run {run} was already retried"),
+            Refusal::AlreadyDismissed(run) => write!(f, "run {run} was already dismissed"),
             Refusal::KeyTaken(job) => write!(f, "live job {job} has the same task id"),
             Refusal::PlanOutdated(job) => write!(f, "the plan of job {job} is outdated"),
             Refusal::RequestMismatch => {

@@ -61,6 +61,7 @@ pub enum Row {
     // Digests have the number of a variant in them, so a new one comes last.
     Token(Box<TokenRow>),
     Audit(Box<AuditRow>),
+    DeadRun,
 }
 
 const _: () = assert!(size_of::<Row>() <= 40, "a row is moved often");
@@ -399,6 +400,8 @@ pub enum JobAct {
     Retried(RunId),
     /// The execution shall stop.
     Terminated(ExecutionId),
+    /// The dead run was taken out of the dead queue.
+    Dismissed,
 }
 
 /// Who asked for something, and for what reason.

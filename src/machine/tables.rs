@@ -114,9 +114,18 @@ impl Tables {
         &self.indexes
     }
 
-    /// How many finished runs a node group keeps.
+    /// How many runs of a node group count towards `finished_runs_max`.
     pub fn finished_runs(&self, group: &NodeGroup) -> u64 {
-        self.kept_runs.of(group)
+        self.kept_runs.of(group, self.indexes.dead_runs())
+    }
+
+    /// Whether this node group, or any, has reached `finished_runs_max`.
+    pub fn is_history_full(&self, group: Option<&NodeGroup>) -> bool {
+        let Some(below) = self.meta.limits.finished_runs_max.checked_sub(1) else { return true };
+        match group {
+            Some(group) => self.finished_runs(group) > below,
+            None => !self.kept_runs.to_forget(Timestamp::ZERO, below, self.indexes.dead_runs()).is_empty(),
+        }
     }
 
     /// Takes over one change of a command.

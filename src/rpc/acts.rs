@@ -1,18 +1,20 @@
-//! What is done to jobs and runs by hand: terminate, retry, suspend, resume, trigger, delete. Wire to domain, one call,
+//! What is done to jobs and runs by hand: terminate, retry, dismiss, suspend, resume, trigger, delete. Wire to domain, one call,
 //! domain to wire.
 
 use tonic::Status;
 
-use super::edge::{after_entry, command, committed, job_ref, mismatch, refused, request_key, wrong};
+use super::edge::{
+    after_entry, at_level, command, committed, job_ref, mismatch, refused, request_key, wrong,
+};
 use super::job_service::{failed, reason};
 use super::views;
 use crate::calendar::PreparedCron;
 use crate::domain::{FieldError, JobId, RunId, Schedule, Timestamp};
 use crate::jobtracker::{Committed, JobTracker};
-use crate::machine::command::{JobRef, OnJob, Retry, RetryOf, Terminate};
+use crate::machine::command::{Dismiss, JobRef, OnJob, Retry, RetryOf, RunRef, Terminate};
 use crate::machine::reply::{ActAnswer, Refusal};
 use crate::machine::row::Rhythm;
-use crate::machine::{BaseError, Command, Machine, Reply, RunState, RunView};
+use crate::machine::{BaseError, Command, Machine, Reply, RunState, RunView, level};
 use crate::wire::{parse_id, pb, timestamp};
 
 pub(super) async fn terminate(
@@ -42,42 +44,99 @@ fn is_ended(machine: &Machine, run: RunId) -> Result<bool, BaseError> {
 
 pub(super) async fn retry(
     tracker: &JobTracker,
-    mut request: pb::RetryRequest,
+    request: pb::RetryRequest,
 ) -> Result<pb::RetryResponse, Status> {
+    let done = command(tracker, Command::Retry(retry_command(request)?)).await?;
+    let (outcome, committed) = (retry_outcome(&done)?.into(), committed(&done));
+    let Reply::Retried(run) = done.reply else {
+        return Ok(pb::RetryResponse { outcome, committed, ..pb::RetryResponse::default() });
+    };
+    let live = after_entry(tracker, done.index, |machine| machine.tables().live_run(run)).await?;
+    let is_queued = live.is_some_and(|live| live.is_queued());
+    let state = if is_queued { pb::RunState::Waiting } else { pb::RunState::Ready };
+    Ok(pb::RetryResponse { outcome, state: state.into(), committed, run_id: run.to_string() })
+}
+
+pub(super) fn retry_command(mut request: pb::RetryRequest) -> Result<Retry, Status> {
     let of = retry_of(&request)?;
     let reason = reason(&request.reason)?;
     let key = request_key(request.idempotency.take(), "retry", &request)?;
-    let done = command(tracker, Command::Retry(Retry { request: key, of, reason })).await?;
-    let (outcome, state, again) = match &done.reply {
-        Reply::Retried(again) => (pb::RetryOutcome::Accepted, pb::RunState::Ready, again.to_string()),
-        Reply::Refused(Refusal::UnknownRun(_) | Refusal::UnknownJob) => {
-            (pb::RetryOutcome::NotFound, pb::RunState::Unspecified, String::new())
-        }
-        Reply::Refused(Refusal::StillLive(_) | Refusal::NoDeadRun(_)) => {
-            (pb::RetryOutcome::NotDead, pb::RunState::Unspecified, String::new())
-        }
-        _ => return Err(failed(&done)),
-    };
-    let (outcome, state, committed) = (outcome.into(), state.into(), committed(&done));
-    Ok(pb::RetryResponse { outcome, state, committed, run_id: again })
+    Ok(Retry { request: key, of, reason })
+}
+
+pub(super) fn retry_outcome(done: &Committed) -> Result<pb::RetryOutcome, Status> {
+    match &done.reply {
+        Reply::Retried(_) => Ok(pb::RetryOutcome::Accepted),
+        Reply::Refused(Refusal::UnknownRun(_) | Refusal::UnknownJob) => Ok(pb::RetryOutcome::NotFound),
+        Reply::Refused(
+            Refusal::StillLive(_)
+            | Refusal::NoDeadRun(_)
+            | Refusal::AlreadyRetried(_)
+            | Refusal::AlreadyDismissed(_),
+        ) => Ok(pb::RetryOutcome::NotDead),
+        _ => Err(failed(done)),
+    }
 }
 
 /// A run, or the last dead one of a job.
 pub(super) fn retry_of(request: &pb::RetryRequest) -> Result<RetryOf, Status> {
     use pb::retry_request::LastDeadOf;
     let (id, task) = match request.last_dead_of.clone() {
-        None => {
-            let run = parse_id("run_id", &request.run_id).map_err(|e| wrong(vec![e]))?;
-            return Ok(RetryOf::Run(run));
-        }
-        Some(_) if !request.run_id.is_empty() => {
-            let problem = "is given together with a job; give one of them";
-            return Err(wrong(vec![FieldError::new("run_id", problem)]));
-        }
         Some(LastDeadOf::JobId(id)) => (Some(id), None),
         Some(LastDeadOf::Task(task)) => (None, Some(task)),
+        None => (None, None),
     };
-    Ok(RetryOf::LastDead(job_ref(id, task)?))
+    Ok(match run_ref(&request.run_id, id, task)? {
+        RunRef::Id(run) => RetryOf::Run(run),
+        RunRef::LastDead(job) => RetryOf::LastDead(job),
+    })
+}
+
+fn run_ref(run_id: &str, job_id: Option<String>, task: Option<pb::TaskKey>) -> Result<RunRef, Status> {
+    if job_id.is_none() && task.is_none() {
+        return parse_id("run_id", run_id).map(RunRef::Id).map_err(|e| wrong(vec![e]));
+    }
+    if !run_id.is_empty() {
+        let problem = "is given together with a job; give one of them";
+        return Err(wrong(vec![FieldError::new("run_id", problem)]));
+    }
+    job_ref(job_id, task).map(RunRef::LastDead)
+}
+
+pub(super) async fn dismiss(
+    tracker: &JobTracker,
+    mut request: pb::DismissRunRequest,
+) -> Result<pb::DismissRunResponse, Status> {
+    use pb::DismissOutcome as Outcome;
+    use pb::dismiss_run_request::LastDeadOf;
+    let (id, task) = match request.last_dead_of.clone() {
+        Some(LastDeadOf::JobId(id)) => (Some(id), None),
+        Some(LastDeadOf::Task(task)) => (None, Some(task)),
+        None => (None, None),
+    };
+    let (run, reason) = (run_ref(&request.run_id, id, task)?, reason(&request.reason)?);
+    let key = request_key(request.idempotency.take(), "dismiss_run", &request)?;
+    may_dismiss(tracker)?;
+    let done = command(tracker, Command::Dismiss(Dismiss { request: key, run, reason })).await?;
+    let (outcome, run) = match &done.reply {
+        Reply::Acted(ActAnswer::Dismissed(run)) => (Outcome::Dismissed, Some(run)),
+        Reply::Refused(Refusal::AlreadyDismissed(run)) => (Outcome::AlreadyDismissed, Some(run)),
+        Reply::Refused(Refusal::AlreadyRetried(run)) => (Outcome::AlreadyRetried, Some(run)),
+        Reply::Refused(Refusal::NotDead(_) | Refusal::NoDeadRun(_)) => (Outcome::NotDead, None),
+        Reply::Refused(Refusal::UnknownRun(_) | Refusal::UnknownJob) => (Outcome::NotFound, None),
+        _ => return Err(failed(&done)),
+    };
+    Ok(pb::DismissRunResponse {
+        outcome: outcome.into(),
+        run_id: run.map(ToString::to_string).unwrap_or_default(),
+        committed: committed(&done),
+    })
+}
+
+/// # Errors
+/// Below the feature level that introduced dismissals.
+pub(super) fn may_dismiss(tracker: &JobTracker) -> Result<(), Status> {
+    at_level(tracker, level::EXTENSIONS, "how to dismiss a run")
 }
 
 /// Suspend, Resume, Trigger and Delete ask for the same fields.

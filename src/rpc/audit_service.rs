@@ -84,10 +84,15 @@ fn record(view: &AuditView) -> pb::AuditRecord {
 fn outcome(deed: &Deed) -> String {
     match deed {
         Deed::Job(_, deed) => match deed {
-            JobDeed::Cancelled | JobDeed::Suspended | JobDeed::Resumed | JobDeed::Deleted => String::new(),
+            JobDeed::Cancelled
+            | JobDeed::Suspended
+            | JobDeed::Resumed
+            | JobDeed::Deleted
+            | JobDeed::Dismissed(_) => String::new(),
             JobDeed::CancelRequested | JobDeed::Terminated(_) => "what executes was asked to stop".into(),
             JobDeed::Retried(run) | JobDeed::Triggered(run) => format!("runs as {run}"),
             JobDeed::Updated(revision) => format!("has revision {revision}"),
+            JobDeed::Replaced(revision) => format!("was replaced and has revision {revision}"),
         },
         Deed::Group(_, deed) => match deed {
             GroupDeed::Paused | GroupDeed::Resumed | GroupDeed::Deleted => String::new(),

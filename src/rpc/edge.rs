@@ -70,7 +70,10 @@ pub(super) fn refusal_fault(refusal: &Refusal) -> Fault {
         Refusal::RevisionDiffers { .. } => Reason::RevisionConflict,
         Refusal::UnknownJob | Refusal::NoJobInScope(_) => Reason::JobNotFound,
         Refusal::OutOfScope(_) => Reason::PermissionDenied,
-        Refusal::NoDeadRun(_) => Reason::RunNotFound,
+        Refusal::NoDeadRun(_)
+        | Refusal::NotDead(_)
+        | Refusal::AlreadyRetried(_)
+        | Refusal::AlreadyDismissed(_) => Reason::RunNotFound,
         Refusal::TooManyLive(_) => Reason::TooManyRuns,
         Refusal::LimitsChanged => Reason::Busy,
         Refusal::UnknownGroup(_) => Reason::GroupNotFound,

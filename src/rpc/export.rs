@@ -14,7 +14,7 @@ use crate::machine::alarm::AlarmNews;
 use crate::machine::command::RunClass;
 use crate::machine::command::{
     AlarmChange, AlarmState, AlarmTold, Completion, ExecutionLines, FeedbackFailure, FeedbackWhich, JobPlan,
-    JobRef, OfflineReason, OnJob, ReclaimReason, RequestKey, RetryOf, SkippedRange,
+    JobRef, OfflineReason, OnJob, ReclaimReason, RequestKey, RetryOf, RunRef, SkippedRange,
 };
 use crate::machine::limits::{FIELDS, LimitField, LimitUnit, Limits};
 use crate::machine::reply::{
@@ -69,10 +69,23 @@ fn command(command: &Command) -> Value {
         }
         Command::Retry(asked) => {
             let (run, job) = match &asked.of {
-                RetryOf::Run(run) => (json!(text(run)), Value::Null),
+                RetryOf::Run(run) | RetryOf::Unresolved(run) => (json!(text(run)), Value::Null),
                 RetryOf::LastDead(job) => (Value::Null, job_ref(job)),
             };
-            json!({"retry": {
+            let mut retry = json!({
+                "request": request(&asked.request), "run": run, "last_dead_of": job, "reason": asked.reason,
+            });
+            if let RetryOf::Unresolved(_) = asked.of {
+                retry["only_unresolved"] = true.into();
+            }
+            json!({"retry": retry})
+        }
+        Command::Dismiss(asked) => {
+            let (run, job) = match &asked.run {
+                RunRef::Id(run) => (json!(text(run)), Value::Null),
+                RunRef::LastDead(job) => (Value::Null, job_ref(job)),
+            };
+            json!({"dismiss": {
                 "request": request(&asked.request), "run": run, "last_dead_of": job, "reason": asked.reason,
             }})
         }
@@ -280,6 +293,7 @@ fn act_answer(answer: &ActAnswer) -> Value {
         ActAnswer::AlreadyReady(run) => json!({"already_ready": text(run)}),
         ActAnswer::AlreadyRunning(run) => json!({"already_running": text(run)}),
         ActAnswer::Deleted(job) => json!({"deleted": text(job)}),
+        ActAnswer::Dismissed(run) => json!({"dismissed": text(run)}),
         ActAnswer::StillExecuting(run) => json!({"still_executing": text(run)}),
         ActAnswer::CancelRequested(job) => json!({"cancel_requested": text(job)}),
         ActAnswer::AlreadyFinished(job, how) => {
@@ -394,6 +408,9 @@ fn submit_answer(answer: &SubmitAnswer) -> Value {
         SubmitAnswer::Replaced(job, revision) => {
             json!({"replaced": {"job": text(job), "revision": revision}})
         }
+        SubmitAnswer::Unchanged(job, revision) => {
+            json!({"replaced": {"job": text(job), "revision": revision, "unchanged": true}})
+        }
         SubmitAnswer::Conflict(job) => json!({"conflict": text(job)}),
         SubmitAnswer::Refused => json!("refused"),
     }
@@ -499,6 +516,9 @@ fn refusal(refusal: &Refusal) -> Value {
         Refusal::UnknownRun(id) => run("unknown_run", id),
         Refusal::NotExecuting(id) => run("not_executing", id),
         Refusal::StillLive(id) => run("still_live", id),
+        Refusal::NotDead(id) => run("not_dead", id),
+        Refusal::AlreadyRetried(id) => run("already_retried", id),
+        Refusal::AlreadyDismissed(id) => run("already_dismissed", id),
         Refusal::KeyTaken(job) => json!({"reason": "key_taken", "job": text(job)}),
         Refusal::PlanOutdated(job) => json!({"reason": "plan_outdated", "job": text(job)}),
         Refusal::RequestMismatch => json!({"reason": "request_mismatch"}),

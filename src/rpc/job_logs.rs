@@ -12,6 +12,7 @@ use super::page::{self, Filters};
 use super::views;
 use crate::domain::{FieldError, Identity, JobId, NodeGroup, RunId, Scope, TaskId};
 use crate::jobtracker::{Asking, JobTracker};
+use crate::machine::command::JobRef;
 use crate::machine::row::AttemptEnd;
 use crate::machine::{
     BaseError, Cursor, Fed, LineNumber, LogFilter, LogLine, LogOf, LogPlace, LogView, LogWhat, Machine,
@@ -58,13 +59,12 @@ fn is_within(rows: &Rows<'_>, of: LogOf, scope: &Scope) -> Result<bool, BaseErro
     }
 }
 
-fn not_found(of: LogOf) -> Status {
-    let (reason, text) = match of {
-        LogOf::Run(run) => (Reason::RunNotFound, format!("run {run} is unknown or expired")),
-        LogOf::Job(job) => (Reason::JobNotFound, format!("job {job} is unknown or expired")),
-        LogOf::All => (Reason::JobNotFound, "no job is known".to_owned()),
-    };
-    Fault::not_applied(reason, text).into()
+fn not_found(tracker: &JobTracker, of: LogOf) -> Status {
+    match of {
+        LogOf::Run(run) => super::not_found::run(tracker, run),
+        LogOf::Job(job) => super::not_found::job(tracker, &JobRef::Id(job)),
+        LogOf::All => Fault::not_applied(Reason::JobNotFound, "no job is known").into(),
+    }
 }
 
 pub(super) async fn get(
@@ -91,7 +91,7 @@ async fn get_page(tracker: &JobTracker, request: pb::GetLogsRequest) -> Result<p
         rows.search_log(of, Order::Oldest, &LogFilter::default(), wanted, after, limit).map(Some)
     };
     let (found, mark) = read_rows(tracker, request.consistency, |_| (), search).await?;
-    let found = found.ok_or_else(|| not_found(of))?;
+    let found = found.ok_or_else(|| not_found(tracker, of))?;
     let next_page_token = found.next.map(|place| filters.token(&place)).unwrap_or_default();
     let at_end = next_page_token.is_empty();
     let entries = found.rows.iter().map(entry).collect();

@@ -11,11 +11,11 @@ use super::edge::{
 };
 use super::views;
 use super::waits::Reasons;
-use super::{acts, job_logs, lists, page, progress, trace_context, update};
+use super::{acts, job_logs, lists, not_found, page, progress, trace_context, update};
 use crate::calendar::{PreparedCron, typed_expression, typed_zone};
 use crate::domain::{
-    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, RunId, Schedule, Scope, TaskId, Timestamp,
-    Who,
+    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, OnConflict, RunId, Schedule, Scope,
+    TaskId, Timestamp, Who,
 };
 use crate::jobtracker::{Asking, Committed, JobTracker};
 use crate::machine::command::{Cancel, ClientOpen, JobRef, RequestKey, Submit};
@@ -59,8 +59,8 @@ impl JobService for Jobs {
         if let Some(refusal) = result.refusal {
             return Err(Fault::from(refusal).into());
         }
-        let pb::SubmitResult { outcome, job_id, revision, refusal: _ } = result;
-        Ok(Response::new(pb::SubmitJobResponse { outcome, job_id, revision, committed }))
+        let pb::SubmitResult { outcome, job_id, revision, unchanged, refusal: _ } = result;
+        Ok(Response::new(pb::SubmitJobResponse { outcome, job_id, revision, committed, unchanged }))
     }
 
     async fn submit(
@@ -84,7 +84,7 @@ impl JobService for Jobs {
             .into_iter()
             .map(|job| {
                 let spec = parse(self.cron_that_it_has(&job).as_ref(), job, now);
-                spec.map(|spec| Arc::new(JobSpec { submitted_by: by.clone(), ..spec }))
+                spec.map(|spec| Arc::new(with_actor(&self.0, JobSpec { submitted_by: by.clone(), ..spec })))
             })
             .collect();
         let jobs: Vec<Arc<JobSpec>> =
@@ -150,6 +150,13 @@ impl JobService for Jobs {
 
     async fn retry(&self, request: Request<pb::RetryRequest>) -> Result<Response<pb::RetryResponse>, Status> {
         acts::retry(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn dismiss_run(
+        &self,
+        request: Request<pb::DismissRunRequest>,
+    ) -> Result<Response<pb::DismissRunResponse>, Status> {
+        acts::dismiss(&self.0, request.into_inner()).await.map(Response::new)
     }
 
     async fn suspend(
@@ -247,7 +254,7 @@ impl JobService for Jobs {
         loop {
             let mut moves = self.0.job_moves(target.job());
             let (found, mark) = self.stale(|machine| target.look(machine, &scope)).await?;
-            let (done, state, mut run, content_type) = found.ok_or_else(|| target.not_found())?;
+            let (done, state, mut run, content_type) = found.ok_or_else(|| target.not_found(&self.0))?;
             progress::add(&self.0, run.as_mut());
             let response = pb::WaitResponse { done, state: state.into(), run, content_type, read: mark };
             if done {
@@ -316,7 +323,7 @@ impl Jobs {
                 read_rows(&self.0, request.consistency, |machine| machine.tables().busy(), all).await?
             }
         };
-        let mut job = found.ok_or_else(|| not_found(&job))?;
+        let mut job = found.ok_or_else(|| not_found::job(&self.0, &job))?;
         progress::add(&self.0, job.run.as_mut());
         Ok(pb::GetJobResponse { job: Some(job), read: mark })
     }
@@ -338,7 +345,7 @@ impl Jobs {
             Some(_) | None => Ok(None),
         };
         let (found, mark) = read_rows(&self.0, request.consistency, |_| (), runs).await?;
-        let found = found.ok_or_else(|| not_found(&job))?;
+        let found = found.ok_or_else(|| not_found::job(&self.0, &job))?;
         let next_page_token = found.next.map(|number| number.to_string()).unwrap_or_default();
         let mut runs: Vec<pb::Run> = found.rows.iter().map(views::run).collect();
         runs.iter_mut().for_each(|run| progress::add(&self.0, Some(run)));
@@ -374,6 +381,14 @@ fn submitter(tracker: &JobTracker) -> String {
         Some(Who::Token { name, .. }) if tracker.look(Machine::feature_level) >= level::AUDIT => name,
         _ => String::new(),
     }
+}
+
+/// Adds the caller to a job that may replace another, for the audit log.
+fn with_actor(tracker: &JobTracker, mut spec: JobSpec) -> JobSpec {
+    if spec.on_conflict == OnConflict::Replace && tracker.look(Machine::feature_level) >= level::EXTENSIONS {
+        spec.extension.actor = Asking::now().map(|asking| Box::new(asking.actor()));
+    }
+    spec
 }
 
 /// A retry asks for the same jobs, though it may be traced as another call.
@@ -446,11 +461,15 @@ fn submitted(answer: &SubmitAnswer) -> pb::SubmitResult {
         job_id: job.to_string(),
         revision: revision.into(),
         refusal: None,
+        unchanged: false,
     };
     match answer {
         SubmitAnswer::Accepted(job) => result(pb::SubmitOutcome::Accepted, job, 1),
         SubmitAnswer::Exists(job) => result(pb::SubmitOutcome::Exists, job, 0),
         SubmitAnswer::Replaced(job, revision) => result(pb::SubmitOutcome::Replaced, job, *revision),
+        SubmitAnswer::Unchanged(job, revision) => {
+            pb::SubmitResult { unchanged: true, ..result(pb::SubmitOutcome::Replaced, job, *revision) }
+        }
         SubmitAnswer::Conflict(job) => {
             let fault = Fault::not_applied(Reason::JobExists, format!("live job {job} has this task id"));
             let refusal = Some(fault.into_refusal());
@@ -517,18 +536,6 @@ pub(super) fn resolve(rows: &Rows<'_>, job: &JobRef) -> Result<Option<JobId>, Ba
     }
 }
 
-fn not_found(job: &JobRef) -> Status {
-    let text = match job {
-        JobRef::Id(id) => format!("job {id} is unknown or expired"),
-        JobRef::Key(group, task) => format!("no job {task} is known in node group {group}"),
-    };
-    Fault::not_applied(Reason::JobNotFound, text).into()
-}
-
-fn run_not_found(run: RunId) -> Status {
-    Fault::not_applied(Reason::RunNotFound, format!("run {run} is unknown or expired")).into()
-}
-
 pub(super) enum WaitFor {
     Job(JobId),
     Run(RunId),
@@ -553,10 +560,10 @@ impl WaitFor {
         }
     }
 
-    fn not_found(&self) -> Status {
+    fn not_found(&self, tracker: &JobTracker) -> Status {
         match self {
-            WaitFor::Job(job) => not_found(&JobRef::Id(*job)),
-            WaitFor::Run(run) => run_not_found(*run),
+            WaitFor::Job(job) => not_found::job(tracker, &JobRef::Id(*job)),
+            WaitFor::Run(run) => not_found::run(tracker, *run),
         }
     }
 

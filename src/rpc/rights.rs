@@ -86,7 +86,7 @@ fn listed(service: &str, method: &str) -> Option<Need> {
         (
             "JobService",
             "OpenClient" | "SubmitJob" | "Submit" | "Cancel" | "Terminate" | "Retry" | "Suspend" | "Resume"
-            | "Trigger" | "Delete" | "Update",
+            | "Trigger" | "Delete" | "Update" | "DismissRun",
         )
         | ("SelectionService", "ActOnJobs")
         | ("JobClientService", "Listen" | "Hear") => submit,
@@ -145,6 +145,7 @@ pub(super) fn checks_each_job(service: &str, method: &str) -> bool {
             "Cancel"
                 | "Terminate"
                 | "Retry"
+                | "DismissRun"
                 | "Suspend"
                 | "Resume"
                 | "Trigger"

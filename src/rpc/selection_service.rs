@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 use super::asked::{Asked, Step};
 use super::edge::{DEADLINE, linearize, read_rows, wrong};
 use super::job_service::{Jobs, reason};
-use super::{acts, lists};
+use super::{acts, bulk_guards, lists};
 use crate::domain::{FieldError, JobId, RunId};
 use crate::jobtracker::{Asking, JobTracker};
 use crate::machine::{Entry, JobList, Machine, Order, Rows};
@@ -73,6 +73,9 @@ impl SelectionService for Selections {
     ) -> Result<Response<pb::ActOnJobsResponse>, Status> {
         let mut request = request.into_inner();
         let act = checked(&request)?;
+        if act == pb::JobAct::Dismiss {
+            acts::may_dismiss(&self.0)?;
+        }
         let asked = Asked::of(request.idempotency.take(), "act_on_jobs", &request)?;
         let until = Instant::now() + DEADLINE;
         let one = |(number, id): (u32, &String)| {
@@ -122,8 +125,9 @@ fn checked(request: &pb::ActOnJobsRequest) -> Result<pb::JobAct, Status> {
         let problem = format!("has {} ids; at most {ACTS_MAX} in one request", request.ids.len());
         problems.push(FieldError::new("ids", problem));
     }
-    let (is_of_runs, is_of_jobs) =
-        (matches!(act, pb::JobAct::Terminate | pb::JobAct::Retry), act != pb::JobAct::Terminate);
+    let is_of_runs =
+        matches!(act, pb::JobAct::Terminate | pb::JobAct::Retry | pb::JobAct::Dismiss | pb::JobAct::Delete);
+    let is_of_jobs = act != pb::JobAct::Terminate;
     let fits =
         |id: &str| is_of_jobs && id.parse::<JobId>().is_ok() || is_of_runs && id.parse::<RunId>().is_ok();
     if let Some(id) = request.ids.iter().find(|id| !fits(id)) {
@@ -209,8 +213,17 @@ impl One {
                 } else {
                     request.last_dead_of = Some(pb::retry_request::LastDeadOf::JobId(id));
                 }
-                let outcome = acts::retry(tracker, request).await?.outcome();
-                (outcome == pb::RetryOutcome::Accepted, word(outcome.as_str_name(), "RETRY_OUTCOME_"))
+                applied_unless(bulk_guards::retry(tracker, request).await?)
+            }
+            pb::JobAct::Dismiss => {
+                let mut request = pb::DismissRunRequest { reason, idempotency, ..Default::default() };
+                if id.contains('/') {
+                    request.run_id = id;
+                } else {
+                    request.last_dead_of = Some(pb::dismiss_run_request::LastDeadOf::JobId(id));
+                }
+                let outcome = acts::dismiss(tracker, request).await?.outcome();
+                (outcome == pb::DismissOutcome::Dismissed, word(outcome.as_str_name(), "DISMISS_OUTCOME_"))
             }
             pb::JobAct::Suspend => {
                 use pb::SuspendOutcome::Suspended;
@@ -226,11 +239,19 @@ impl One {
             }
             pb::JobAct::Delete => {
                 use pb::DeleteOutcome::Deleted;
+                if let Ok(run) = id.parse() {
+                    let request = pb::DeleteRequest { reason, idempotency, ..Default::default() };
+                    return Ok(applied_unless(bulk_guards::delete_job_of(tracker, run, request).await?));
+                }
                 on_job!(DeleteRequest, delete_request, acts::delete, "DELETE_OUTCOME_", Deleted)
             }
             pb::JobAct::Unspecified => unreachable!("it was refused before"),
         })
     }
+}
+
+fn applied_unless(skipped: bulk_guards::Skipped) -> (bool, &'static str) {
+    (skipped.is_none(), skipped.unwrap_or_default())
 }
 
 fn word(name: &'static str, prefix: &str) -> &'static str {
@@ -240,14 +261,17 @@ fn word(name: &'static str, prefix: &str) -> &'static str {
 /// An outcome that changed nothing, or not what was meant.
 fn in_words(outcome: &str) -> &'static str {
     match outcome {
+        "ALREADY_DISMISSED" => "was already dismissed",
         "ALREADY_FINISHED" => "had ended before",
         "ALREADY_READY" => "was ready already",
+        "ALREADY_RETRIED" => "was already retried",
         "ALREADY_RUNNING" => "executes already",
         "ALREADY_SUSPENDED" => "was suspended before",
         "CANCEL_REQUESTED" => "was cancelled before",
         "ENDED" => "has ended: nothing of it was left",
         "EXECUTING" => "executes: stop its run first",
-        "NOT_DEAD" => "has not ended, or has no dead run",
+        "JOB_IS_LIVE" => "belongs to a live job; select the job itself to remove it",
+        "NOT_DEAD" => "has not ended, or has no dead run; select other finished runs with `--queue finished`",
         "NOT_EXECUTING" => "does not execute now",
         "NOT_FOUND" => "is not known",
         "NOT_SUSPENDED" => "was not suspended",

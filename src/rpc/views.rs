@@ -79,6 +79,7 @@ pub(super) fn run(view: &RunView) -> pb::Run {
 
 fn live_run(id: RunId, live: &LiveRun) -> pb::Run {
     let (state, due) = match &live.state {
+        LiveState::Waiting { .. } if live.is_queued() => (pb::RunState::Waiting, live.due),
         LiveState::Waiting { until } => (pb::RunState::Waiting, *until),
         LiveState::Ready { .. } => (pb::RunState::Ready, live.due),
         LiveState::Suspended { until } => (pb::RunState::Suspended, until.unwrap_or(live.due)),
@@ -99,7 +100,7 @@ fn live_run(id: RunId, live: &LiveRun) -> pb::Run {
         run_id: id.to_string(),
         job_id: id.job.to_string(),
         revision: live.revision.into(),
-        planned_time: Some(timestamp(live.due)),
+        planned_time: Some(timestamp(live.planned())),
         count: 1,
         state: state.into(),
         due_time: Some(timestamp(due)),
@@ -114,7 +115,9 @@ fn live_run(id: RunId, live: &LiveRun) -> pb::Run {
 
 fn ended_run(id: RunId, row: &LedgerRow) -> pb::Run {
     let (skip, last, count) = match row.fate {
-        Fate::Skipped { reason, last, count } => (skip_reason(reason), Some(timestamp(last)), count),
+        Fate::Skipped { reason, last, count } => {
+            (skip_reason(reason), Some(timestamp(row.extension.planned.unwrap_or(last))), count)
+        }
         Fate::Succeeded | Fate::Failed | Fate::Dead | Fate::Cancelled => {
             (pb::SkipReason::Unspecified, None, 1)
         }
@@ -123,7 +126,7 @@ fn ended_run(id: RunId, row: &LedgerRow) -> pb::Run {
         run_id: id.to_string(),
         job_id: id.job.to_string(),
         revision: row.revision.into(),
-        planned_time: Some(timestamp(row.due)),
+        planned_time: Some(timestamp(row.planned())),
         planned_until_time: last,
         count,
         state: run_state_of_fate(row.fate).into(),
@@ -136,6 +139,12 @@ fn ended_run(id: RunId, row: &LedgerRow) -> pb::Run {
         error: row.error.clone(),
         attempts: row.attempts.iter().map(attempt).collect(),
         manual: row.by_hand,
+        retried_by: row
+            .extension
+            .retried_by
+            .map(|number| RunId { number, ..id }.to_string())
+            .unwrap_or_default(),
+        dismissed: row.extension.dismissed,
         ..pb::Run::default()
     }
 }
@@ -222,7 +231,7 @@ pub(super) fn counts(fates: &BTreeMap<&'static str, u64>) -> pb::RunCounts {
 pub(super) fn next_time(view: &JobView) -> Option<Timestamp> {
     let waits = match &view.run {
         Some(RunView { state: RunState::Live(live), .. }) => match live.state {
-            LiveState::Waiting { until } => Some(until),
+            LiveState::Waiting { until } => Some(until).filter(|_| !live.is_queued()),
             LiveState::Ready { .. } | LiveState::Executing { .. } | LiveState::Suspended { .. } => None,
         },
         Some(_) | None => None,
@@ -285,6 +294,7 @@ fn act_type(act: JobAct) -> pb::JobLogType {
         JobAct::Triggered(_) => pb::JobLogType::Trigger,
         JobAct::Retried(_) => pb::JobLogType::Retry,
         JobAct::Terminated(_) => pb::JobLogType::Terminate,
+        JobAct::Dismissed => pb::JobLogType::Update,
     }
 }
 
@@ -293,6 +303,7 @@ fn act_text(act: JobAct, why: &Why) -> String {
     let done = match act {
         JobAct::Updated(revision) => format!("revision {revision}"),
         JobAct::Triggered(run) | JobAct::Retried(run) => format!("as run {run}"),
+        JobAct::Dismissed => "dismissed".to_owned(),
         JobAct::Cancelled | JobAct::Suspended | JobAct::Resumed | JobAct::Terminated(_) => String::new(),
     };
     let by = why.by.map(|client| format!("by client session {client}")).unwrap_or_default();

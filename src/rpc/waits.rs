@@ -56,6 +56,10 @@ impl<'a> Reasons<'a> {
         let Some(live) = live else { return Ok(between_runs(view)) };
         Ok(match &live.state {
             LiveState::Executing { .. } => None,
+            LiveState::Waiting { .. } if live.is_queued() => {
+                let sentence = "this retry starts when the earlier runs of its job have ended".to_owned();
+                Some(Waits::new(pb::WaitReason::Retry, sentence))
+            }
             LiveState::Waiting { until } if live.executions > 0 => {
                 let sentence = format!("its next retry is at {until}");
                 Some(Waits::new(pb::WaitReason::Retry, sentence).until(*until))

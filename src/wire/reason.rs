@@ -91,11 +91,11 @@ reasons! {
         "The token is known, and may not do this."
         fix "Ask an admin for a token with the role, or for the node group, that the answer names."
     JobNotFound "JOB_NOT_FOUND" NotFound 404 Never exit 3:
-        "No such job is known; finished ones are forgotten after 7 days."
-        fix "Look for it with `raftsman job list`."
+        "No such job is known. A finished job is removed with its last run, after `finished_kept` or beyond `finished_runs_max`."
+        fix "Look for it with `raftsman job list`; `raftsman cluster limits` shows both limits."
     RunNotFound "RUN_NOT_FOUND" NotFound 404 Never exit 3:
-        "No such run is known; finished ones are forgotten after 7 days."
-        fix "Look for it with `raftsman job get`."
+        "No such run is known. Finished runs are removed after `finished_kept` or beyond `finished_runs_max`."
+        fix "Look for it with `raftsman job runs`; `raftsman cluster limits` shows both limits."
     NodeNotFound "NODE_NOT_FOUND" NotFound 404 Never exit 3:
         "No such JobTracker is a member or answers."
         fix "Look for it with `raftsman cluster status`."

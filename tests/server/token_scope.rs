@@ -138,11 +138,13 @@ impl World {
         let World { group, kind, waiting, dead, running, own, .. } = self;
         let by_task = if *group == "trade" { HIDDEN } else { DENIED };
         let mut cases = Vec::new();
-        for call in ["Cancel", "Suspend", "Resume", "Trigger", "Delete", "Retry", "GetJob", "ListRuns"] {
+        for call in
+            ["Cancel", "Suspend", "Resume", "Trigger", "Delete", "Retry", "DismissRun", "GetJob", "ListRuns"]
+        {
             cases.push((call, json!({ "job_id": waiting }), HIDDEN));
             cases.push((call, json!({ "task": { "node_group": group, "task_id": "dead" } }), by_task));
         }
-        for call in ["Terminate", "Retry", "GetRun", "Wait", "GetLogs"] {
+        for call in ["Terminate", "Retry", "DismissRun", "GetRun", "Wait", "GetLogs"] {
             cases.extend([dead, running].map(|job| (call, json!({ "run_id": format!("{job}/0") }), HIDDEN)));
         }
         for call in ["SearchLogs", "TailLogs"] {

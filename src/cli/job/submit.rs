@@ -243,6 +243,7 @@ impl Submit {
             task_id: &task_id,
             outcome,
             revision: result.revision,
+            unchanged: result.unchanged,
             log_index: committed.log_index,
             replayed: committed.replayed,
         };
@@ -367,20 +368,24 @@ struct Submitted<'a> {
     task_id: &'a str,
     outcome: &'a str,
     revision: u64,
+    unchanged: bool,
     log_index: u64,
     replayed: bool,
 }
 
 impl Submitted<'_> {
     fn print(&self, global: &Global) -> Outcome {
-        let Submitted { job_id, task_id, outcome, revision, log_index, replayed } = *self;
+        let Submitted { job_id, task_id, outcome, revision, unchanged, log_index, replayed } = *self;
+        if unchanged {
+            say(format_args!("job {job_id} already has this specification; nothing changed"));
+        }
         let columns = [column("JOB"), column("TASK_ID"), column("OUTCOME"), column("REVISION")];
         let row = Row {
             id: job_id.into(),
             cells: vec![job_id.into(), task_id.into(), outcome.into(), revision.to_string()],
             json: json!({
                 "job_id": job_id, "task_id": task_id, "outcome": outcome, "revision": revision,
-                "log_index": log_index, "replayed": replayed,
+                "unchanged": unchanged, "log_index": log_index, "replayed": replayed,
             }),
         };
         Ok(global.output().print(Shape::One, &columns, &[row])?)
@@ -405,8 +410,16 @@ async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Op
         return end.of(&client, job.id()).await;
     }
     let (revision, log_index, replayed) = (job.revision(), job.log_index(), job.replayed());
-    Submitted { job_id: job.id(), task_id: &task_id, outcome, revision, log_index, replayed }
-        .print(global)?;
+    Submitted {
+        job_id: job.id(),
+        task_id: &task_id,
+        outcome,
+        revision,
+        unchanged: job.unchanged(),
+        log_index,
+        replayed,
+    }
+    .print(global)?;
     if !saved {
         return Ok(());
     }

@@ -91,6 +91,7 @@ fn start(
         run,
         spec,
         due: live.due,
+        planned: live.planned(),
         start_by,
         attempt: live.executions,
         retries: live.retries,

@@ -8,6 +8,7 @@ mod client_open;
 mod complete;
 mod delete;
 mod delete_group;
+mod dismiss;
 mod dispatch;
 mod drain;
 mod expire;
@@ -56,6 +57,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::Cancel(cancel) => cancel::apply(change, cancel),
         Command::Terminate(terminate) => terminate::apply(change, terminate),
         Command::Retry(retry) => retry::apply(change, retry),
+        Command::Dismiss(dismiss) => dismiss::apply(change, dismiss),
         Command::Suspend(act) => suspend::apply(change, act),
         Command::Resume(act) => resume::apply(change, act),
         Command::Trigger(act) => trigger::apply(change, act),

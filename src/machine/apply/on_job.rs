@@ -21,6 +21,15 @@ pub(super) fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, B
     }
 }
 
+/// The last dead run of a job. The command must not have written anything yet.
+pub(super) fn last_dead_run(change: &Change<'_>, job: &JobRef) -> Result<Result<RunId, Refusal>, BaseError> {
+    let Some(id) = find(change, job)? else { return Ok(Err(Refusal::UnknownJob)) };
+    if change.job(id)?.is_none() {
+        return Ok(Err(Refusal::UnknownJob));
+    }
+    Ok(change.rows_before().last_dead_run(id)?.ok_or(Refusal::NoDeadRun(id)))
+}
+
 /// The job that the act is about, if it is known and has the expected revision.
 pub(super) fn expected(change: &Change<'_>, act: &OnJob) -> Result<Found, BaseError> {
     let Some(id) = find(change, &act.job)? else { return Ok(Err(ActAnswer::NotFound.into())) };

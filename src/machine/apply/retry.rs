@@ -1,52 +1,70 @@
 //! Runs a finished run again by hand: a new run of the same job, due now, with the newest revision.
+//!
+//! From feature level 7 on the new run keeps the planned time, and only the retry of a named run repeats a run that was
+//! already retried or dismissed.
 
 use crate::domain::{JobId, RunId};
+use crate::machine::Resolution;
 use crate::machine::apply::{on_job, request};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::{Retry, RetryOf};
-use crate::machine::limits::LAST_RUNS_SEEN;
+use crate::machine::extension::LiveExtension;
+use crate::machine::level::EXTENSIONS;
 use crate::machine::queue::alive::is_alive;
-use crate::machine::queue::by_hand;
+use crate::machine::queue::{by_hand, rerun};
 use crate::machine::reply::{Refusal, Reply};
-use crate::machine::row::{Answer, Fate, JobAct, Why};
+use crate::machine::row::{Answer, JobAct, Why};
+
+type Retried = Result<Result<RunId, Refusal>, BaseError>;
 
 pub(super) fn apply(change: &mut Change<'_>, retry: &Retry) -> Result<Reply, BaseError> {
     request::once(change, &retry.request, |change| {
         let again = match &retry.of {
             RetryOf::Run(run) => again(change, *run, retry)?,
-            RetryOf::LastDead(job) => match on_job::find(change, job)? {
-                Some(job) => last_dead(change, job, retry)?,
-                None => Err(Refusal::UnknownJob),
+            RetryOf::Unresolved(run) => unless_resolved(change, *run, retry)?,
+            RetryOf::LastDead(job) => match on_job::last_dead_run(change, job)? {
+                Ok(run) if change.feature_level() >= EXTENSIONS => unless_resolved(change, run, retry)?,
+                Ok(run) => again(change, run, retry)?,
+                Err(refusal) => Err(refusal),
             },
         };
         Ok(again.map_or_else(Answer::Refused, Answer::Retried))
     })
 }
 
-fn last_dead(change: &mut Change<'_>, id: JobId, retry: &Retry) -> Result<Result<RunId, Refusal>, BaseError> {
-    let Some(job) = change.job(id)? else { return Ok(Err(Refusal::UnknownJob)) };
-    let next = change.periodic(id)?.map_or(job.next_number, |row| row.next_number);
-    for number in (next.saturating_sub(LAST_RUNS_SEEN)..next).rev() {
-        let run = RunId { job: id, number };
-        if change.ledger(run)?.is_some_and(|row| row.fate == Fate::Dead) {
-            return again(change, run, retry);
-        }
+fn unless_resolved(change: &mut Change<'_>, run: RunId, retry: &Retry) -> Retried {
+    if change.job(run.job)?.is_none() {
+        return Ok(Err(Refusal::UnknownRun(run)));
     }
-    Ok(Err(Refusal::NoDeadRun(id)))
+    match change.rows_before().resolution(run)? {
+        Some(Resolution::Retried) => Ok(Err(Refusal::AlreadyRetried(run))),
+        Some(Resolution::Dismissed) => Ok(Err(Refusal::AlreadyDismissed(run))),
+        None => again(change, run, retry),
+    }
 }
 
-fn again(change: &mut Change<'_>, run: RunId, retry: &Retry) -> Result<Result<RunId, Refusal>, BaseError> {
+fn again(change: &mut Change<'_>, run: RunId, retry: &Retry) -> Retried {
     if change.live(run)?.is_some() {
         return Ok(Err(Refusal::StillLive(run)));
     }
-    let (Some(_), Some(job)) = (change.ledger(run)?, change.job(run.job)?) else {
+    let (Some(original), Some(job)) = (change.ledger(run)?, change.job(run.job)?) else {
         return Ok(Err(Refusal::UnknownRun(run)));
     };
+    let is_extended = change.feature_level() >= EXTENSIONS;
     if !is_between_runs(change, run.job)? {
-        return Ok(Err(Refusal::StillLive(run)));
+        // A periodic job cannot hold a suspended run.
+        if !(is_extended && job.spec.is_periodic() && job.suspended.is_none()) {
+            return Ok(Err(Refusal::StillLive(run)));
+        }
+        rerun::allow_several(change, run.job, &job)?;
     }
-    let made = by_hand::run(change, run.job, &job)?;
+    let made = if is_extended {
+        let planned = original.planned();
+        rerun::create(change, &job, (run, original), Some(planned))?
+    } else {
+        by_hand::run(change, run.job, &job, LiveExtension::default())?
+    };
     if let Ok(new) = made {
         change.log_act(run, JobAct::Retried(new), Why::of(&retry.request, &retry.reason))?;
     }

@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 
-use crate::domain::{JobId, JobSpec, JobType, OnConflict};
+use crate::domain::{JobId, JobSpec, OnConflict};
 use crate::machine::apply::request;
+use crate::machine::audit;
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::Submit;
 use crate::machine::key::Key;
+use crate::machine::level::EXTENSIONS;
 use crate::machine::queue::end::{self, End};
 use crate::machine::queue::{alive, instant, revision, start};
 use crate::machine::reply::{Reply, SubmitAnswer};
-use crate::machine::row::{Answer, Fate, JobRow, LiveRun, LiveState, Rhythm, SkipReason};
+use crate::machine::row::{Answer, Fate, JobAct, JobRow, LiveRun, LiveState, Rhythm, SkipReason, Why};
 use crate::planted::{self, Bug};
 
 pub(super) fn apply(change: &mut Change<'_>, submit: &Submit) -> Result<Reply, BaseError> {
@@ -30,7 +32,7 @@ fn all(change: &mut Change<'_>, submit: &Submit) -> Result<Vec<SubmitAnswer>, Ba
             let is_last = jobs.len() == 0 && submit.jobs.len() > 1;
             answers.push(match planted::is(Bug::HalfABatch) && is_last {
                 true => SubmitAnswer::Accepted(JobId(change.new_id())),
-                false => one(change, spec)?,
+                false => recorded(change, submit, spec)?,
             });
         } else {
             return Ok(answers);
@@ -38,20 +40,55 @@ fn all(change: &mut Change<'_>, submit: &Submit) -> Result<Vec<SubmitAnswer>, Ba
     }
 }
 
+/// Submits one job. A replacement is recorded in the job log and the audit log, like an update.
+fn recorded(
+    change: &mut Change<'_>,
+    submit: &Submit,
+    sent: &Arc<JobSpec>,
+) -> Result<SubmitAnswer, BaseError> {
+    let actor = sent.extension.actor.as_deref();
+    let answer = match actor {
+        Some(_) => one(change, &Arc::new(sent.without_actor()))?,
+        None => one(change, sent)?,
+    };
+    if let SubmitAnswer::Replaced(job, revision) = answer
+        && change.feature_level() >= EXTENSIONS
+    {
+        change.log_job(job, JobAct::Updated(revision), Why::of(&submit.request, "replaced by a submit"))?;
+        if let Some(actor) = actor {
+            audit::write_replacement(change, actor, (job, sent.as_ref()), revision);
+        }
+    }
+    Ok(answer)
+}
+
 fn one(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, BaseError> {
     match alive::holder(change, &spec.node_group, &spec.task_id)? {
         Some(job) => match spec.on_conflict {
             OnConflict::Ignore => Ok(SubmitAnswer::Exists(job)),
             OnConflict::Reject => Ok(SubmitAnswer::Conflict(job)),
-            OnConflict::Replace => replace_or_accept(change, job, spec),
+            OnConflict::Replace => match unchanged_revision(change, job, spec)? {
+                Some(revision) => Ok(SubmitAnswer::Unchanged(job, revision)),
+                None => replace_or_accept(change, job, spec),
+            },
         },
         None => accept(change, spec),
     }
 }
 
+/// The job's revision, if it is periodic, is not being cancelled, and already has this specification.
+fn unchanged_revision(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<Option<u32>, BaseError> {
+    if change.feature_level() < EXTENSIONS || !spec.is_periodic() {
+        return Ok(None);
+    }
+    let (Some(job), Some(row)) = (change.job(id)?, change.periodic(id)?) else { return Ok(None) };
+    let is_scheduled = !matches!(row.rhythm, Rhythm::Stopped { .. });
+    Ok((is_scheduled && spec.is_equivalent_to(&job.spec, change.now())).then_some(job.revision))
+}
+
 fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, BaseError> {
     let (job, now) = (JobId(change.new_id()), change.now());
-    let next_number = u64::from(!is_periodic(spec));
+    let next_number = u64::from(!spec.is_periodic());
     change.put_new_job(
         job,
         JobRow {
@@ -95,7 +132,7 @@ fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<S
     let executing = supersede(change, job, &old)?;
     change.delete(Key::Periodic(job))?;
     let revision = old.revision + 1;
-    let starts_now = executing == 0 && !is_periodic(spec);
+    let starts_now = executing == 0 && !spec.is_periodic();
     let next_number = number + u64::from(starts_now);
     let updated = change.now();
     // A suspended job stays so: only Resume revives it.
@@ -115,7 +152,7 @@ fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<S
     )?;
     let (schedule_revision, live, suspended) = (revision, executing, suspended.is_some());
     let from = start::From { revision, schedule_revision, number, live, suspended };
-    if executing > 0 && !is_periodic(spec) {
+    if executing > 0 && !spec.is_periodic() {
         // A one-shot revision that came while older runs execute starts when they have ended.
         let rhythm = Rhythm::Stopped { restart: true };
         change.put_periodic(job, start::periodic(change.now(), spec, rhythm, from))?;
@@ -143,8 +180,4 @@ fn supersede(change: &mut Change<'_>, job: JobId, old: &JobRow) -> Result<u32, B
         }
     }
     Ok(executing)
-}
-
-fn is_periodic(spec: &JobSpec) -> bool {
-    matches!(spec.job_type(), JobType::Cron | JobType::Repeat)
 }

@@ -9,9 +9,11 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::OnJob;
 use crate::machine::effect::Effect;
-use crate::machine::queue::by_hand;
-use crate::machine::reply::{ActAnswer, Reply};
-use crate::machine::row::{Answer, JobAct, JobRow, LiveRun, LiveState, Rhythm, Why};
+use crate::machine::extension::LiveExtension;
+use crate::machine::level::EXTENSIONS;
+use crate::machine::queue::{by_hand, rerun};
+use crate::machine::reply::{ActAnswer, Refusal, Reply};
+use crate::machine::row::{Answer, Fate, JobAct, JobRow, LiveRun, LiveState, Rhythm, Why};
 
 pub(super) fn apply(change: &mut Change<'_>, act: &OnJob) -> Result<Reply, BaseError> {
     request::once(change, &act.request, |change| {
@@ -36,10 +38,23 @@ fn trigger(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<Answer, B
     match change.live_runs(id)?.into_iter().next().filter(|_| has_one_run) {
         Some((run, live)) => one_shot(change, run, LiveRun::clone(&live)).map(Answer::Acted),
         None => {
-            let made = by_hand::run(change, id, job)?;
+            let made = new_run(change, id, job)?;
             Ok(made.map_or_else(Answer::Refused, |run| ActAnswer::Triggered(run).into()))
         }
     }
+}
+
+/// Triggering a dead one-shot job repeats its work, so the new run counts as the retry of the dead one.
+fn new_run(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<Result<RunId, Refusal>, BaseError> {
+    let last = RunId { job: id, number: job.next_number.saturating_sub(1) };
+    if change.feature_level() >= EXTENSIONS
+        && !job.spec.is_periodic()
+        && change.periodic(id)?.is_none()
+        && let Some(dead) = change.ledger(last)?.filter(|row| row.fate == Fate::Dead)
+    {
+        return rerun::create(change, job, (last, dead), None);
+    }
+    by_hand::run(change, id, job, LiveExtension::default())
 }
 
 /// The only run of its job, or one of an older revision that the newest waits for.

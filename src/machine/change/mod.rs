@@ -208,6 +208,10 @@ impl<'a> Change<'a> {
         }
     }
 
+    pub(super) fn has(&self, key: &Key) -> Result<bool, BaseError> {
+        Ok(self.get(key)?.is_some())
+    }
+
     /// Says which runs are looked at next, with their jobs.
     pub(super) fn read_runs_ahead(&self, runs: impl Iterator<Item = RunId>) -> Result<(), BaseError> {
         let old = runs.filter(|run| self.tables.may_be_on_disk(run.job));
@@ -454,7 +458,8 @@ impl Change<'_> {
             | JobAct::Suspended
             | JobAct::Resumed
             | JobAct::Triggered(_)
-            | JobAct::Retried(_) => None,
+            | JobAct::Retried(_)
+            | JobAct::Dismissed => None,
         };
         let row = JobLogRow { at: self.now(), execution, what: JobLogKind::Act { act, why } };
         job_log::write(self, about, row);

@@ -18,6 +18,13 @@ use crate::machine::key::Key;
 use crate::machine::row::Row;
 use crate::machine::rows::Rows;
 
+/// The key of a table that orders finished runs by their end.
+type Table = fn(NodeGroup, Timestamp, RunId) -> Key;
+/// Every finished run is in one of these, and has the same place in either.
+const TABLES: [Table; 2] = [Key::Finished, Key::DeadRun];
+
+type Places<'a> = Box<dyn Iterator<Item = Result<EndPlace, BaseError>> + 'a>;
+
 /// Where a run is in the order of ends: by time, then with those that the same command ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EndPlace {
@@ -47,26 +54,36 @@ impl Rows<'_> {
         from: Timestamp,
         before: EndPlace,
     ) -> impl Iterator<Item = Result<EndPlace, BaseError>> {
+        let lists =
+            groups.iter().flat_map(|group| TABLES.map(|table| self.newest_in(table, group, from, before)));
+        merged(lists.map(Iterator::peekable).collect(), |one, other| other.cmp(one))
+    }
+
+    /// The same for one group in one table.
+    fn newest_in<'a>(
+        &'a self,
+        table: Table,
+        group: &NodeGroup,
+        from: Timestamp,
+        before: EndPlace,
+    ) -> Places<'a> {
         // Up to and with the row that the place is in.
         let next = RunId { number: before.first.number.saturating_add(1), ..before.first };
-        let of_group = |group: &NodeGroup| {
-            let from = Key::Finished(group.clone(), from, RunId::default());
-            let rows = self.scan_back(&from, &Key::Finished(group.clone(), before.at, next));
-            rows.flat_map(|row| runs(row).into_iter().rev()).peekable()
-        };
-        let ended = merged(groups.iter().map(of_group).collect(), |one, other| other.cmp(one));
-        ended.filter(move |place| place.as_ref().map_or(true, |place| *place < before))
+        let (from, to) =
+            (table(group.clone(), from, RunId::default()), table(group.clone(), before.at, next));
+        let ended = self.scan_back(&from, &to).flat_map(|row| runs(row).into_iter().rev());
+        Box::new(ended.filter(move |place| place.as_ref().map_or(true, |place| *place < before)))
     }
 
     /// The same of those that ended in one of these ways: only times at which there were some are looked at. `None` as long as
-    /// these are not known.
-    pub(super) fn ended_so_before(
-        &self,
+    /// these are not known. The dead-run table has no such times, and is read for `dead_groups`.
+    pub(super) fn ended_so_before<'a>(
+        &'a self,
         outcomes: &[Outcome],
-        only: Option<&NodeGroup>,
+        (only, dead_groups): (Option<&NodeGroup>, &[NodeGroup]),
         from: Timestamp,
         before: EndPlace,
-    ) -> Option<impl Iterator<Item = Result<EndPlace, BaseError>>> {
+    ) -> Option<Places<'a>> {
         let mut times = BTreeMap::<NodeGroup, Vec<Arc<IdSet>>>::new();
         for (group, some) in self.signs()?.iter().flat_map(|signs| signs.ends(only, outcomes)) {
             times.entry(group.clone()).or_default().push(Arc::clone(some));
@@ -76,11 +93,13 @@ impl Rows<'_> {
             let times = times.map(Timestamp::from_millis).take_while(move |at| *at >= from);
             let at_one_time = move |at: Timestamp| {
                 let before = before.min(EndPlace::start_of(at + Millis::new(1)));
-                self.ended_before(std::slice::from_ref(&group), at, before).collect::<Vec<_>>()
+                self.newest_in(Key::Finished, &group, at, before)
             };
-            times.flat_map(at_one_time).peekable()
+            Box::new(times.flat_map(at_one_time)) as Places<'a>
         };
-        Some(merged(times.into_iter().map(of_group).collect(), |one, other| other.cmp(one)))
+        let dead = dead_groups.iter().map(|group| self.newest_in(Key::DeadRun, group, from, before));
+        let lists = times.into_iter().map(of_group).chain(dead).map(Iterator::peekable).collect();
+        Some(Box::new(merged(lists, |one, other| other.cmp(one))))
     }
 
     /// The runs that are after `after` and ended before `to`, the oldest end first.
@@ -90,13 +109,14 @@ impl Rows<'_> {
         after: EndPlace,
         to: Timestamp,
     ) -> impl Iterator<Item = Result<EndPlace, BaseError>> {
-        let of_group = |group: &NodeGroup| {
-            let from = Key::Finished(group.clone(), after.at, after.first);
-            let to = Key::Finished(group.clone(), to, RunId::default());
+        let of_group = |table: Table, group: &NodeGroup| {
+            let from = table(group.clone(), after.at, after.first);
+            let to = table(group.clone(), to, RunId::default());
             let rows = (from < to).then(|| self.scan(Bound::Included(&from), &to));
             rows.into_iter().flatten().flat_map(runs).peekable()
         };
-        let ended = merged(groups.iter().map(of_group).collect(), EndPlace::cmp);
+        let lists = groups.iter().flat_map(|group| TABLES.map(|table| of_group(table, group)));
+        let ended = merged(lists.collect(), EndPlace::cmp);
         ended.filter(move |place| place.as_ref().map_or(true, |place| *place > after))
     }
 }
@@ -104,6 +124,7 @@ impl Rows<'_> {
 /// The runs of a row in their order. The end of a job itself is no run.
 fn runs(row: Result<(Key, Row), BaseError>) -> Vec<Result<EndPlace, BaseError>> {
     let row = match row {
+        Ok((Key::DeadRun(_, at, run), _)) => return vec![Ok(EndPlace { at, first: run, run })],
         Ok(row) => Finished::read(row),
         Err(error) => return vec![Err(error)],
     };

@@ -39,7 +39,7 @@ pub enum Queue {
     Repeat,
     /// Runs that ended, the newest end first.
     Finished,
-    /// Runs that ended dead, the newest end first.
+    /// Dead runs that were neither retried nor dismissed, the newest end first.
     Dead,
 }
 
@@ -249,10 +249,14 @@ impl Reader<'_> {
         let found = |place: Result<EndPlace, BaseError>| {
             place.map(|place| (Place::Ended(place), Found::Ended(place.run)))
         };
-        if let Some(outcomes) = self.outcomes()
-            && let Some(ended) = self.rows.ended_so_before(&outcomes, only, from, before)
-        {
-            return self.go_over(ended.map(found));
+        if let Some(outcomes) = self.outcomes() {
+            let has_dead = outcomes.contains(&Outcome::Dead);
+            let dead_groups = if has_dead { self.rows.groups_with_history(only)? } else { Vec::new() };
+            if let Some(ended) =
+                self.rows.ended_so_before(&outcomes, (only, dead_groups.as_slice()), from, before)
+            {
+                return self.go_over(ended.map(found));
+            }
         }
         let groups = self.rows.groups_with_history(only)?;
         self.go_over(self.rows.ended_before(&groups, from, before).map(found))
@@ -397,7 +401,8 @@ impl Reader<'_> {
     }
 
     fn wants_run(&self, run: &RunView, state: JobState) -> bool {
-        let is_of_queue = self.list.queue != Queue::Dead || state == JobState::Ended(Fate::Dead);
+        let is_unresolved = matches!(&run.state, RunState::Ended(row) if row.fate == Fate::Dead && row.resolution().is_none());
+        let is_of_queue = self.list.queue != Queue::Dead || is_unresolved;
         is_of_queue && self.list.filter.matches_entry(state, about(Some(run), None))
     }
 
@@ -437,6 +442,7 @@ fn about(run: Option<&RunView>, next: Option<Timestamp>) -> About<'_> {
         Some(RunState::Live(live)) => {
             let last = live.attempts.last().map(|attempt| &attempt.tracker);
             let (due, tracker) = match &live.state {
+                LiveState::Waiting { .. } if live.is_queued() => (live.due, last),
                 LiveState::Waiting { until } => (*until, last),
                 LiveState::Executing { tracker, .. } => (live.due, Some(tracker)),
                 LiveState::Ready { .. } | LiveState::Suspended { .. } => (live.due, last),

@@ -4,16 +4,18 @@ use crate::domain::{JobId, RunId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::effect::Effect;
+use crate::machine::extension::LiveExtension;
 use crate::machine::limits::LIVE_RUNS_MAX;
 use crate::machine::queue::{alive, start};
 use crate::machine::reply::Refusal;
 use crate::machine::row::{JobRow, LiveState, PeriodicRow};
 
-/// Makes the run, ready. The job lives from now on; a one-shot job must have nothing live.
+/// Makes the run, ready unless it is a retry that must not overlap. The job lives from now on; a one-shot job must have nothing live.
 pub(in crate::machine) fn run(
     change: &mut Change<'_>,
     id: JobId,
     job: &JobRow,
+    extension: LiveExtension,
 ) -> Result<Result<RunId, Refusal>, BaseError> {
     let holder = alive::holder(change, &job.spec.node_group, &job.spec.task_id)?;
     if let Some(other) = holder.filter(|holder| *holder != id) {
@@ -37,10 +39,15 @@ pub(in crate::machine) fn run(
     change.put_task_key(&job.spec, id)?;
     let (run, now) = (RunId { job: id, number }, change.now());
     let revisions = (job.revision, job.schedule_revision);
-    let mut live = start::live_run(now, &job.spec, revisions, now, LiveState::Ready { since: now });
-    live.periodic = periodic.is_some();
+    let overlaps = job.spec.rely_on_previous_cycle && periodic.as_ref().is_some_and(|row| row.live > 0);
+    let is_queued = overlaps && extension.planned.is_some();
+    let state = if is_queued { LiveState::QUEUED } else { LiveState::Ready { since: now } };
+    let mut live = start::live_run(now, &job.spec, revisions, now, state);
+    (live.periodic, live.extension) = (periodic.is_some(), extension);
     (live.start_by, live.by_hand, live.despite_suspend) = (None, true, job.suspended.is_some());
     change.put_new_live(run, live);
-    change.effect(Effect::Ready(job.spec.node_group.clone()));
+    if !is_queued {
+        change.effect(Effect::Ready(job.spec.node_group.clone()));
+    }
     Ok(Ok(run))
 }

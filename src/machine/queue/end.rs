@@ -3,13 +3,14 @@
 
 use bytes::Bytes;
 
-use super::{feedback, revision, start};
+use super::{dead, feedback, rerun, revision, start};
 use crate::domain::{Action, JobId, RunId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::effect::Effect;
 use crate::machine::extension::LedgerExtension;
 use crate::machine::key::Key;
+use crate::machine::level::EXTENSIONS;
 use crate::machine::row::{Fate, GroupRow, JobRow, LedgerRow, LiveRun, PeriodicRow, Rhythm, Row, SkipReason};
 use crate::planted::{self, Bug};
 
@@ -52,13 +53,20 @@ pub(in crate::machine) fn run(
         attempts: live.attempts,
         result: end.result,
         error: end.error,
-        extension: LedgerExtension::default(),
+        extension: LedgerExtension { planned: live.extension.planned, ..LedgerExtension::default() },
     };
     if let Some(client_group) = &live.feedback_to {
         feedback::write(change, client_group, run, &ledger)?;
     }
     change.put_ledger(run, ledger)?;
-    change.put_finished(&live.node_group, run)?;
+    if fate == Fate::Dead && change.feature_level() >= EXTENSIONS {
+        dead::protect(change, &live.node_group, run);
+    } else {
+        change.put_finished(&live.node_group, run)?;
+    }
+    if let Some(original) = live.extension.resolves {
+        rerun::ended(change, run, original, live.executions)?;
+    }
     change.count(&live.node_group, |group| {
         group.kept += 1;
         if let Some(action) = end.said {
@@ -99,6 +107,9 @@ fn periodic_run_ended(change: &mut Change<'_>, id: JobId) -> Result<(), BaseErro
     let Some(row) = change.periodic(id)? else { return Ok(()) };
     let mut row = PeriodicRow::clone(&row);
     row.live = row.live.saturating_sub(u32::from(!planted::is(Bug::CompletionWithoutNextCycle)));
+    if row.live > 0 && change.feature_level() >= EXTENSIONS {
+        rerun::start_next(change, id)?;
+    }
     settle_or_end(change, id, row)
 }
 

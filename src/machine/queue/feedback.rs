@@ -42,7 +42,7 @@ pub(in crate::machine) fn write(
         kind: spec.kind.clone(),
         params: spec.params.clone(),
         revision: ended.revision,
-        due: ended.due,
+        due: ended.planned(),
         ended: ended.ended,
         fate: ended.fate,
         executions: ended.executions,

@@ -63,15 +63,16 @@ impl Tables {
     /// Whether a node group may have runs that are too old, or too many.
     pub fn has_old_runs(&self) -> bool {
         let limits = &self.meta.limits;
-        !self.kept_runs.to_forget(self.meta.now - limits.finished_kept, limits.finished_runs_max).is_empty()
+        let (too_old, runs_max) = (self.meta.now - limits.finished_kept, limits.finished_runs_max);
+        !self.kept_runs.to_forget(too_old, runs_max, self.indexes.dead_runs()).is_empty()
     }
 
     pub(super) fn oldest(&self) -> Result<Oldest, BaseError> {
         let limits = &self.meta.limits;
         let (too_old, runs_max) = (self.meta.now - limits.finished_kept, limits.finished_runs_max);
         let (mut of_groups, mut first_runs, mut left) = (Vec::new(), Vec::new(), FORGET_MAX);
-        for group in self.kept_runs.to_forget(too_old, runs_max) {
-            let too_many = self.kept_runs.of(&group).saturating_sub(runs_max);
+        for group in self.kept_runs.to_forget(too_old, runs_max, self.indexes.dead_runs()) {
+            let too_many = self.finished_runs(&group).saturating_sub(runs_max);
             let too_many = usize::try_from(too_many).unwrap_or(usize::MAX);
             let at = |at| Key::Finished(group.clone(), at, RunId::default());
             let mut taken = 0;

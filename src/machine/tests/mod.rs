@@ -8,6 +8,7 @@ mod codec;
 mod determinism;
 mod finding;
 mod forgetting;
+mod golden_reruns;
 mod guard;
 mod listing;
 mod memory_base;

@@ -10,6 +10,7 @@ mod feedback;
 mod holds;
 mod jobs;
 mod requests;
+mod reruns;
 mod time;
 mod trackers;
 mod update;
@@ -154,6 +155,7 @@ pub(super) struct Run {
     despite: bool,
     /// Completions that counted.
     recorded: BTreeSet<(ExecutionId, Action)>,
+    pub(super) rerun: reruns::Rerun,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -291,7 +293,15 @@ impl Model {
     pub(super) fn apply(&mut self, index: u64, entry: &LogEntry) -> Vec<Reply> {
         (self.index, self.ordinal) = (index, 0);
         self.now = self.now.max(entry.at);
-        entry.commands.iter().map(|command| self.command(command)).collect()
+        entry
+            .commands
+            .iter()
+            .map(|command| {
+                let reply = self.command(command);
+                self.settle_reruns();
+                reply
+            })
+            .collect()
     }
 
     fn id(&mut self) -> Position {
@@ -330,8 +340,10 @@ impl Model {
             Command::Terminate(it) => self.once(&it.request, |model| model.terminate(it.run)),
             Command::Retry(it) => self.once(&it.request, |model| match &it.of {
                 RetryOf::Run(run) => model.retry(*run),
+                RetryOf::Unresolved(run) => model.retry_unresolved(*run),
                 RetryOf::LastDead(job) => model.retry_last_dead(job),
             }),
+            Command::Dismiss(it) => self.once(&it.request, |model| model.dismiss(&it.run)),
             Command::Suspend(act) => self.once(&act.request, |model| model.act(act, Model::suspend)),
             Command::Resume(act) => self.once(&act.request, |model| model.act(act, Model::resume)),
             Command::Trigger(act) => self.once(&act.request, |model| model.act(act, Model::trigger)),

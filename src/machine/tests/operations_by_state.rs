@@ -135,7 +135,7 @@ fn word(reply: &Reply) -> &'static str {
         Reply::Submitted(answers) => match &answers[0] {
             SubmitAnswer::Accepted(_) => "ACCEPTED",
             SubmitAnswer::Exists(_) => "EXISTS",
-            SubmitAnswer::Replaced(..) => "REPLACED",
+            SubmitAnswer::Replaced(..) | SubmitAnswer::Unchanged(..) => "REPLACED",
             SubmitAnswer::Conflict(_) => "JOB_EXISTS",
             SubmitAnswer::Refused => "REFUSED",
         },
@@ -155,6 +155,7 @@ fn word(reply: &Reply) -> &'static str {
             ActAnswer::AlreadyReady(_) => "ALREADY_READY",
             ActAnswer::AlreadyRunning(_) => "ALREADY_RUNNING",
             ActAnswer::Deleted(_) => "DELETED",
+            ActAnswer::Dismissed(_) => "DISMISSED",
             ActAnswer::StillExecuting(_) => "EXECUTING",
             ActAnswer::CancelRequested(_) => "CANCEL_REQUESTED",
             ActAnswer::AlreadyFinished(..) => "ALREADY_FINISHED",

@@ -4,6 +4,8 @@
 //! and a run that did not reach them fails: it would have proved nothing. `RAFTSMAN_RECORD=file` keeps the last seed's log
 //! for `released`.
 
+mod reruns;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
 use std::ops::Bound;
@@ -30,7 +32,7 @@ use crate::machine::command::{
     SilenceAlarm, SkippedRange, Stats, Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample,
     Undrain, Update,
 };
-use crate::machine::level::NEWEST;
+use crate::machine::level::{EXTENSIONS, FIRST, FORGET};
 use crate::machine::limits::Limits;
 use crate::machine::reply::Reply;
 use crate::machine::row::{FeedbackState, LiveState, NodeEvent, Rhythm, Row};
@@ -115,6 +117,11 @@ const RARE: &[(&str, u64)] = &[
 
 #[test]
 fn machine_model_and_disk_agree_on_random_commands() {
+    play(|seed| if seed.is_multiple_of(2) { FORGET } else { FIRST }, RARE);
+}
+
+/// Plays each seed at its feature level, and requires the rare things.
+fn play(level_of: fn(u64) -> u32, required: &[(&str, u64)]) {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seeds = match number("RAFTSMAN_SEED") {
         Some(seed) => seed..=seed,
@@ -124,7 +131,7 @@ fn machine_model_and_disk_agree_on_random_commands() {
     let mut rare = BTreeMap::<&str, u64>::new();
     for seed in seeds {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
-        let mut world = World::new(seed);
+        let mut world = World::new(seed, level_of(seed));
         (0..STEPS).for_each(|_| world.step());
         world.compare();
         world.compare_with_first_level();
@@ -134,8 +141,10 @@ fn machine_model_and_disk_agree_on_random_commands() {
         world.model.rare.iter().for_each(|(what, count)| *rare.entry(what).or_default() += count);
     }
     println!("reached: {rare:#?}");
-    let missed: Vec<_> =
-        RARE.iter().filter(|(what, least)| rare.get(what).copied().unwrap_or_default() < *least).collect();
+    let missed: Vec<_> = required
+        .iter()
+        .filter(|(what, least)| rare.get(what).copied().unwrap_or_default() < *least)
+        .collect();
     assert!(!all || missed.is_empty(), "too rare: {missed:?} of {rare:?}");
 }
 
@@ -169,8 +178,8 @@ impl Chance {
 
 struct World {
     chance: Chance,
-    /// Every other one has the newest feature level from its beginning.
-    is_upgraded: bool,
+    /// The feature level from the first entry on.
+    level: u32,
     /// Of their own, since alarms meet nothing else.
     alarm_chance: Chance,
     /// Of its own, so that what is repeated changes no other choice.
@@ -198,12 +207,12 @@ struct Disk {
 }
 
 impl World {
-    fn new(seed: u64) -> World {
+    fn new(seed: u64, level: u32) -> World {
         let base = Arc::new(MemoryBase::default());
         let machine = Machine::open(Arc::clone(&base) as _).unwrap();
         World {
             chance: Chance(seed),
-            is_upgraded: seed.is_multiple_of(2),
+            level,
             alarm_chance: Chance(!seed),
             once_chance: Chance(seed.rotate_left(32)),
             search_chance: Chance(seed.rotate_left(16)),
@@ -221,7 +230,8 @@ impl World {
 
     fn step(&mut self) {
         self.time_passes();
-        let mut commands = self.commands();
+        let is_rerun = self.level >= EXTENSIONS && self.chance.one_in(3);
+        let mut commands = if is_rerun { self.reruns() } else { self.commands() };
         if self.alarm_chance.one_in(8) {
             // First, since the model does not count the ids of the job log's lines.
             commands.insert(0, self.alarm());
@@ -231,8 +241,8 @@ impl World {
         if let Some(found) = found {
             commands.insert(commands.len() - EXPIRES, Command::Forget(found));
         }
-        if self.log.is_empty() && self.is_upgraded {
-            commands.insert(0, Command::RaiseLevel(RaiseLevel { to: NEWEST }));
+        if self.log.is_empty() && self.level > FIRST {
+            commands.insert(0, Command::RaiseLevel(RaiseLevel { to: self.level }));
         }
         let entry = LogEntry { at: Timestamp::from_millis(self.at), commands };
         let index = self.memory.applied_index() + 1 + self.chance.below(2);
@@ -256,7 +266,7 @@ impl World {
         if self.chance.one_in(16) || forgets {
             self.compare();
         }
-        while self.is_upgraded && !self.search_chance.one_in(3) {
+        while self.level >= FORGET && !self.search_chance.one_in(3) {
             self.search_goes_on();
         }
     }
@@ -344,7 +354,7 @@ impl World {
 
     /// What is forgotten together leaves the same rows as what is forgotten one by one.
     fn compare_with_first_level(&self) {
-        if !self.is_upgraded {
+        if self.level != FORGET {
             return;
         }
         let mut first = Machine::open(Arc::new(NoBase)).unwrap();
@@ -575,10 +585,10 @@ impl World {
     fn dispatch(&mut self) -> Command {
         let dispatch = Dispatch { session: self.session(), want: self.chance.below(6) as u32 };
         match dispatch.want {
-            3 if self.is_upgraded => {
+            3 if self.level > FIRST => {
                 Command::DispatchOnly(DispatchOnly { dispatch, only: RunClass::Ordinary })
             }
-            5 if self.is_upgraded => {
+            5 if self.level > FIRST => {
                 Command::DispatchOnly(DispatchOnly { dispatch, only: RunClass::Suspect })
             }
             _ => Command::Dispatch(dispatch),
@@ -974,6 +984,8 @@ fn view_of_model(model: &Model) -> String {
                 run.due, run.revision, run.by_hand
             )
             .unwrap();
+            let rerun = (run.rerun.planned, run.rerun.retried_by, run.rerun.dismissed);
+            writeln!(text, "  {id}/{number} {rerun:?}").unwrap();
         }
     }
     for ((group, who), it) in &model.trackers {
@@ -1030,12 +1042,15 @@ fn view_of_machine(machine: &Machine) -> String {
                 let counts = (live.executions, live.retries, live.reclaims);
                 let (due, revision, by_hand, stop) = (live.due, live.revision, live.by_hand, live.stop);
                 let text = format!("{due:?} {revision} {by_hand} {counts:?} {stop:?} {state}");
+                let text = format!("{text}\n  {run} {:?}", (live.extension.planned, None::<u64>, false));
                 jobs.entry(run.job).or_default().2.insert(run.number, text);
             }
             (Key::Ledger(run), Row::Ledger(it)) => {
                 let counts = (it.executions, it.retries, it.reclaims);
                 let state = format!("ended {:?} {:?}", it.fate, it.ended);
                 let text = format!("{:?} {} {} {counts:?} None {state}", it.due, it.revision, it.by_hand);
+                let rerun = (it.extension.planned, it.extension.retried_by, it.extension.dismissed);
+                let text = format!("{text}\n  {run} {rerun:?}");
                 jobs.entry(run.job).or_default().2.insert(run.number, text);
             }
             (Key::Tracker(group, who), Row::Tracker(it)) => {

@@ -14,17 +14,17 @@ use crate::domain::{
     Action, Actor, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, Backoff, BizLogLevel, BizLogLine,
     ClientId, CronSchedule, DstRule, ExecutionId, Identity, JobId, JobPatch, JobSpec, Kind, Millis,
     MisfirePolicy, NodeGroup, OnConflict, Outcome, RepeatSchedule, RequestId, Role, RunId, Schedule,
-    SchedulePatch, Scope, SessionId, TaskId, Timestamp, TokenId, Who,
+    SchedulePatch, Scope, SecretParams, SessionId, TaskId, Timestamp, TokenId, TraceContext, Who,
 };
 use crate::machine::alarm::{AlarmNews, AlarmReading};
 use crate::machine::audit::{Note, NoteOf};
 use crate::machine::command::{
     AlarmChange, AlarmState, AlarmTold, AlarmsTold, BizLog, By, Cancel, ClientOpen, Complete, Completion,
-    DeleteGroup, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure,
+    DeleteGroup, Dismiss, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure,
     FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, GroupSample, JobPlan, JobRef, JobTrackerSample,
     OfflineReason, OnJob, Once, PauseQueue, Plan, RaiseLevel, Reclaim, ReclaimReason, RequestKey,
-    ResumeQueue, Retry, RetryOf, Return, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats,
-    Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
+    ResumeQueue, Retry, RetryOf, Return, RunRef, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange,
+    Stats, Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
 };
 use crate::machine::limits::Limits;
 use crate::machine::reply::Reply;
@@ -180,12 +180,14 @@ impl<'a> Words<'a> {
                 Command::Terminate(Terminate { request, run: parse(self.get(1)), reason: self.reason() })
             }
             "retry" => {
-                let of = match self.get(1) {
-                    run if run.contains('/') && run.parse::<RunId>().is_ok() => RetryOf::Run(parse(run)),
-                    _ => RetryOf::LastDead(self.job()),
+                let of = match self.run_ref() {
+                    RunRef::Id(run) if self.has("bulk") => RetryOf::Unresolved(run),
+                    RunRef::Id(run) => RetryOf::Run(run),
+                    RunRef::LastDead(job) => RetryOf::LastDead(job),
                 };
                 Command::Retry(Retry { request, of, reason: self.reason() })
             }
+            "dismiss" => Command::Dismiss(Dismiss { request, run: self.run_ref(), reason: self.reason() }),
             "suspend" => Command::Suspend(self.on_job()),
             "resume" if self.is_about_a_job() => Command::Resume(self.on_job()),
             "trigger" => Command::Trigger(self.on_job()),
@@ -260,6 +262,10 @@ impl<'a> Words<'a> {
         self.option("why").unwrap_or_default().to_owned()
     }
 
+    fn run_ref(&self) -> RunRef {
+        self.get(1).parse().map_or_else(|_| RunRef::LastDead(self.job()), RunRef::Id)
+    }
+
     fn job(&self) -> JobRef {
         match self.get(1).split_once('/') {
             Some((group, task)) => JobRef::Key(NodeGroup::new(group).unwrap(), TaskId::new(task).unwrap()),
@@ -314,6 +320,12 @@ impl<'a> Words<'a> {
             (_, true) => OnConflict::Reject,
             (false, false) => OnConflict::Ignore,
         };
+        let secrets = self.option("secret").map(|value| ("password".to_owned(), value.to_owned()));
+        spec.secret_params = SecretParams::new(secrets.into_iter().collect());
+        spec.trace =
+            self.option("trace").map(|id| TraceContext { traceparent: id.into(), tracestate: String::new() });
+        spec.submitted_by = self.option("caller").unwrap_or_default().to_owned();
+        spec.extension.actor = self.option("caller").map(|name| Box::new(actor(name)));
         spec
     }
 
@@ -560,6 +572,12 @@ impl<'a> Words<'a> {
             stats_rows_max: self.number("rows").unwrap_or(now.stats_rows_max),
             audit_kept: self.span("audit").unwrap_or(now.audit_kept),
             audit_max: self.number("auditmax").unwrap_or(now.audit_max),
+            extension: {
+                let mut extension = now.extension;
+                extension.dead_kept = self.span("dead").unwrap_or(extension.dead_kept);
+                extension.dead_runs_max = self.number("deadruns").unwrap_or(extension.dead_runs_max);
+                extension
+            },
             ..now
         }
     }

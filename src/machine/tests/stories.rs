@@ -27,6 +27,9 @@ stories! {
     biz_log
     capacity
     cron_stalled
+    dead_queue
+    dead_queue_after_an_upgrade
+    dead_run_retention
     delete
     depths
     drain_and_slots
@@ -45,6 +48,7 @@ stories! {
     overlap
     pause_a_group
     priorities_and_kinds
+    queued_retries
     reclaim_limit
     rely_on_previous_cycle
     replace_with_another_type
@@ -63,6 +67,7 @@ stories! {
     the_last_instant
     trigger
     trigger_time
+    unchanged_replace
     w10_w18_w21_feedback
     update_a_schedule
     update_keys_and_ends

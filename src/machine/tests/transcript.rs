@@ -2,6 +2,7 @@
 
 use std::ops::Bound;
 
+use crate::domain::extension::Extension as _;
 use crate::domain::{Identity, JobId, Millis, NodeGroup, Position, RunId, Timestamp};
 use crate::machine::audit::AuditRow;
 use crate::machine::index::Waiter;
@@ -13,7 +14,7 @@ use crate::machine::row::{
     LiveRun, LiveState, NodeEvent, PeriodicRow, Rhythm, Row, TrackerState, Why,
 };
 use crate::machine::series::{Of, Query, Reading};
-use crate::machine::{Applied, Depth, Effect, Key, Machine, Tables};
+use crate::machine::{Applied, Depth, Effect, JobList, Key, Machine, Queue, Tables};
 
 /// Replies and effects of one entry that a transcript shows.
 const SHOWN_MAX: usize = 24;
@@ -66,6 +67,7 @@ fn submitted(answer: &SubmitAnswer) -> String {
         SubmitAnswer::Accepted(job) => format!("accepted {job}"),
         SubmitAnswer::Exists(job) => format!("exists {job}"),
         SubmitAnswer::Replaced(job, revision) => format!("replaced {job} rev {revision}"),
+        SubmitAnswer::Unchanged(job, revision) => format!("unchanged {job} rev {revision}"),
         SubmitAnswer::Conflict(job) => format!("conflict {job}"),
         SubmitAnswer::Refused => "refused before".into(),
     }
@@ -106,6 +108,7 @@ pub(super) fn acted_on(answer: &ActAnswer) -> String {
         ActAnswer::AlreadyReady(run) => format!("ALREADY_READY {run}"),
         ActAnswer::AlreadyRunning(run) => format!("ALREADY_RUNNING {run}"),
         ActAnswer::Deleted(job) => format!("DELETED {job}"),
+        ActAnswer::Dismissed(run) => format!("DISMISSED {run}"),
         ActAnswer::StillExecuting(run) => format!("STILL_EXECUTING {run}"),
         ActAnswer::CancelRequested(job) => format!("CANCEL_REQUESTED {job}"),
         ActAnswer::AlreadyFinished(job, how) => format!("ALREADY_FINISHED {job} {}", fate(*how)),
@@ -125,7 +128,9 @@ fn push(push: &Push) -> String {
     } else {
         format!(" payload {}", String::from_utf8_lossy(&push.spec.payload))
     };
-    format!("push {} of {} due {}{rest}{payload}", push.execution, push.run, ms(push.due))
+    let planned =
+        if push.planned == push.due { String::new() } else { format!(" planned {}", ms(push.planned)) };
+    format!("push {} of {} due {}{planned}{rest}{payload}", push.execution, push.run, ms(push.due))
 }
 
 fn effect(tables: &Tables, effect: &Effect) -> String {
@@ -212,7 +217,9 @@ pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
             let (from, _) = Key::alarms();
             rows(tables, &from, &Key::silences().1).iter().map(alarm).collect()
         }
-        ["audit"] => rows(tables, &Key::Audit(0), &Key::end()).iter().map(audited).collect(),
+        ["audit"] => rows(tables, &Key::Audit(0), &Key::Audit(u64::MAX)).iter().map(audited).collect(),
+        ["queue", "dead"] => queue(tables, Queue::Dead),
+        ["queue", "finished"] => queue(tables, Queue::Finished),
         ["rows"] => tags(tables),
         ["stats"] => stats(tables),
         ["series", of, step] => {
@@ -262,6 +269,19 @@ pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
             depths.iter().map(line).collect()
         }
         words => panic!("{words:?} cannot be shown"),
+    }
+}
+
+/// The runs of a queue, read in pages of one run.
+fn queue(tables: &Tables, queue: Queue) -> Vec<String> {
+    let (mut list, mut runs) = (JobList { queue, limit: 1, ..JobList::default() }, Vec::new());
+    loop {
+        let page = tables.list(&list).unwrap();
+        runs.extend(page.rows.into_iter().filter_map(|entry| entry.view.run).map(|run| run.id));
+        if page.next.is_none() {
+            return vec![format!("[{}]", join(&runs, ToString::to_string))];
+        }
+        list.after = page.next;
     }
 }
 
@@ -386,6 +406,7 @@ fn periodic(row: &PeriodicRow) -> String {
 
 fn live(row: &LiveRun) -> String {
     let state = match &row.state {
+        LiveState::Waiting { .. } if row.is_queued() => "queued".into(),
         LiveState::Waiting { until } => format!("waiting until {}", ms(*until)),
         LiveState::Ready { since } => format!("ready since {}", ms(*since)),
         LiveState::Suspended { until: Some(until) } => format!("suspended, waits until {}", ms(*until)),
@@ -425,6 +446,9 @@ fn ledger(row: &LedgerRow) -> String {
     }
     if !row.error.is_empty() {
         text += &format!(" error {:?}", row.error);
+    }
+    if !row.extension.is_empty() {
+        text += &format!(" {:?}", row.extension);
     }
     text + if row.by_hand { " by hand" } else { "" }
 }
@@ -558,6 +582,7 @@ fn acted(act: JobAct) -> String {
         JobAct::Resumed => "resumed".into(),
         JobAct::Triggered(run) => format!("triggered as {run}"),
         JobAct::Retried(run) => format!("retried as {run}"),
+        JobAct::Dismissed => "dismissed".into(),
         JobAct::Terminated(_) => "terminated".into(),
     }
 }

@@ -67,7 +67,8 @@ impl History {
             }
             Reply::Acted(ActAnswer::Triggered(run)) => self.triggered(*run),
             Reply::Acted(ActAnswer::Deleted(job)) => self.deleted(*job),
-            Reply::Acted(ActAnswer::NotFound | ActAnswer::StillExecuting(_)) | Reply::Refused(_) => Ok(()),
+            Reply::Acted(ActAnswer::NotFound | ActAnswer::StillExecuting(_) | ActAnswer::Dismissed(_))
+            | Reply::Refused(_) => Ok(()),
             Reply::Acted(
                 ActAnswer::NotSuspended(_)
                 | ActAnswer::AlreadySuspended(_)

@@ -23,7 +23,7 @@ impl History {
                         return Err(format!("job {job} was accepted twice"));
                     }
                 }
-                SubmitAnswer::Exists(job) | SubmitAnswer::Conflict(job) => {
+                SubmitAnswer::Exists(job) | SubmitAnswer::Conflict(job) | SubmitAnswer::Unchanged(job, _) => {
                     if !self.jobs.contains_key(job) {
                         return Err(format!("job {job} exists and was never accepted"));
                     }

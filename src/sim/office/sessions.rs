@@ -197,7 +197,10 @@ pub(super) fn executions_of(
         let spec = tables.spec_of(run, &live).expect("memory")?;
         let (due, attempt, retries, reclaims) = (live.due, live.executions, live.retries, live.reclaims);
         let start_by = live.start_by.filter(|_| attempt == 1);
-        Some((Push { execution, run, spec, due, start_by, attempt, retries, reclaims }, live.stop.is_some()))
+        Some((
+            Push { execution, run, spec, due, planned: live.planned(), start_by, attempt, retries, reclaims },
+            live.stop.is_some(),
+        ))
     };
     tables.indexes().executions_of(session).filter(|execution| wanted(*execution)).filter_map(push).collect()
 }

@@ -664,6 +664,9 @@ pub struct SubmitJobResponse {
     /// Where it was committed.
     #[prost(message, optional, tag = "4")]
     pub committed: ::core::option::Option<Committed>,
+    /// With REPLACED: the periodic job already had this specification, so its revision, schedule and runs are untouched.
+    #[prost(bool, tag = "5")]
+    pub unchanged: bool,
 }
 /// See JobService.Submit.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -700,6 +703,9 @@ pub struct SubmitResult {
     /// Why it was refused.
     #[prost(message, optional, tag = "4")]
     pub refusal: ::core::option::Option<Refusal>,
+    /// With REPLACED: the periodic job already had this specification, so its revision, schedule and runs are untouched.
+    #[prost(bool, tag = "5")]
+    pub unchanged: bool,
 }
 /// Why something was refused.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -836,6 +842,48 @@ pub struct RetryResponse {
     /// With ACCEPTED: the new run.
     #[prost(string, tag = "4")]
     pub run_id: ::prost::alloc::string::String,
+}
+/// See JobService.DismissRun.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DismissRunRequest {
+    /// The run; empty if a job is given.
+    #[prost(string, tag = "1")]
+    pub run_id: ::prost::alloc::string::String,
+    /// Makes the call safe to repeat.
+    #[prost(message, optional, tag = "2")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+    /// Free text for the job log and the audit log. At most 256 printable characters.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    /// Instead of a run: the last dead run of a job.
+    #[prost(oneof = "dismiss_run_request::LastDeadOf", tags = "4, 5")]
+    pub last_dead_of: ::core::option::Option<dismiss_run_request::LastDeadOf>,
+}
+/// Nested message and enum types in `DismissRunRequest`.
+pub mod dismiss_run_request {
+    /// Instead of a run: the last dead run of a job.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum LastDeadOf {
+        /// By its id.
+        #[prost(string, tag = "4")]
+        JobId(::prost::alloc::string::String),
+        /// By its task key: the live job that has it, else the last one that had it.
+        #[prost(message, tag = "5")]
+        Task(super::TaskKey),
+    }
+}
+/// See JobService.DismissRun.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DismissRunResponse {
+    /// The result.
+    #[prost(enumeration = "DismissOutcome", tag = "1")]
+    pub outcome: i32,
+    /// The dead run; empty with NOT_DEAD and NOT_FOUND.
+    #[prost(string, tag = "2")]
+    pub run_id: ::prost::alloc::string::String,
+    /// Where it was committed.
+    #[prost(message, optional, tag = "3")]
+    pub committed: ::core::option::Option<Committed>,
 }
 /// See JobService.Suspend.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1447,7 +1495,7 @@ pub struct Run {
     /// The revision of the job that it runs.
     #[prost(uint64, tag = "3")]
     pub revision: u64,
-    /// The planned instant; the first of a range.
+    /// The planned instant; the first of a range. A manual retry keeps the planned time of the run that it retries.
     #[prost(message, optional, tag = "4")]
     pub planned_time: ::core::option::Option<::prost_types::Timestamp>,
     /// With a range of skipped instants: the last of them.
@@ -1463,6 +1511,7 @@ pub struct Run {
     #[prost(enumeration = "SkipReason", tag = "8")]
     pub skip_reason: i32,
     /// While it waits, when it is due: the planned instant or the time of the retry. After that the planned instant.
+    /// A manual retry is due when it is requested.
     #[prost(message, optional, tag = "9")]
     pub due_time: ::core::option::Option<::prost_types::Timestamp>,
     /// Retries used, from outcomes.
@@ -1493,6 +1542,12 @@ pub struct Run {
     /// runner told none.
     #[prost(message, optional, tag = "18")]
     pub progress: ::core::option::Option<RunProgress>,
+    /// The id of the latest run that retried this one; empty if there is none.
+    #[prost(string, tag = "19")]
+    pub retried_by: ::prost::alloc::string::String,
+    /// The run is dead and an operator dismissed it.
+    #[prost(bool, tag = "20")]
+    pub dismissed: bool,
 }
 /// How far a runner says it is.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1950,9 +2005,9 @@ impl TerminateOutcome {
 pub enum RetryOutcome {
     /// Not known to this version.
     Unspecified = 0,
-    /// The run is ready again.
+    /// A new run was created. It waits for the earlier runs of its job unless the job allows overlap.
     Accepted = 1,
-    /// The run has not ended, or none of the job's last runs is dead.
+    /// The run has not ended, or the job has no recent dead run that is neither retried nor dismissed.
     NotDead = 2,
     /// No such run is known.
     NotFound = 3,
@@ -1977,6 +2032,51 @@ impl RetryOutcome {
             "RETRY_OUTCOME_ACCEPTED" => Some(Self::Accepted),
             "RETRY_OUTCOME_NOT_DEAD" => Some(Self::NotDead),
             "RETRY_OUTCOME_NOT_FOUND" => Some(Self::NotFound),
+            _ => None,
+        }
+    }
+}
+/// The result of a dismissal. Unless it is DISMISSED, nothing changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum DismissOutcome {
+    /// Not known to this version.
+    Unspecified = 0,
+    /// The run has left the dead queue.
+    Dismissed = 1,
+    /// The run is not dead, or none of the job's recent runs is.
+    NotDead = 2,
+    /// No such run or job is known.
+    NotFound = 3,
+    /// The run was dismissed earlier.
+    AlreadyDismissed = 4,
+    /// The run left the dead queue when it was retried.
+    AlreadyRetried = 5,
+}
+impl DismissOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "DISMISS_OUTCOME_UNSPECIFIED",
+            Self::Dismissed => "DISMISS_OUTCOME_DISMISSED",
+            Self::NotDead => "DISMISS_OUTCOME_NOT_DEAD",
+            Self::NotFound => "DISMISS_OUTCOME_NOT_FOUND",
+            Self::AlreadyDismissed => "DISMISS_OUTCOME_ALREADY_DISMISSED",
+            Self::AlreadyRetried => "DISMISS_OUTCOME_ALREADY_RETRIED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "DISMISS_OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "DISMISS_OUTCOME_DISMISSED" => Some(Self::Dismissed),
+            "DISMISS_OUTCOME_NOT_DEAD" => Some(Self::NotDead),
+            "DISMISS_OUTCOME_NOT_FOUND" => Some(Self::NotFound),
+            "DISMISS_OUTCOME_ALREADY_DISMISSED" => Some(Self::AlreadyDismissed),
+            "DISMISS_OUTCOME_ALREADY_RETRIED" => Some(Self::AlreadyRetried),
             _ => None,
         }
     }
@@ -2288,7 +2388,7 @@ pub enum Queue {
     Suspended = 6,
     /// Runs that ended, the newest end first.
     Finished = 7,
-    /// Runs that ended dead, the newest end first.
+    /// Dead runs that were neither retried nor dismissed, the newest end first.
     Dead = 8,
 }
 impl Queue {
@@ -2711,7 +2811,8 @@ pub mod job_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Terminate"));
             crate::wire::unary::ask(&mut self.inner, req, path).await
         }
-        /// Runs a finished run again, as a new run of its job; of a job its last dead run.
+        /// Runs a finished run again, as a new run with the same planned time. Given a job, retries its last dead run, unless that
+        /// run was already retried or dismissed.
         pub async fn retry(
             &mut self,
             request: impl tonic::IntoRequest<super::RetryRequest>,
@@ -2730,6 +2831,31 @@ pub mod job_service_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("raftsman.v1.JobService", "Retry"));
+            crate::wire::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Removes a dead run from the dead queue without running it. The run stays in the history and its job is not changed.
+        /// Given a job, dismisses its last dead run. Needs feature level 7.
+        pub async fn dismiss_run(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DismissRunRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DismissRunResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.JobService/DismissRun",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.JobService", "DismissRun"));
             crate::wire::unary::ask(&mut self.inner, req, path).await
         }
         /// Suspends a job: what executes finishes; nothing else of it is dispatched until it is resumed.
@@ -3103,11 +3229,21 @@ pub mod job_service_server {
             tonic::Response<super::TerminateResponse>,
             tonic::Status,
         >;
-        /// Runs a finished run again, as a new run of its job; of a job its last dead run.
+        /// Runs a finished run again, as a new run with the same planned time. Given a job, retries its last dead run, unless that
+        /// run was already retried or dismissed.
         async fn retry(
             &self,
             request: tonic::Request<super::RetryRequest>,
         ) -> std::result::Result<tonic::Response<super::RetryResponse>, tonic::Status>;
+        /// Removes a dead run from the dead queue without running it. The run stays in the history and its job is not changed.
+        /// Given a job, dismisses its last dead run. Needs feature level 7.
+        async fn dismiss_run(
+            &self,
+            request: tonic::Request<super::DismissRunRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DismissRunResponse>,
+            tonic::Status,
+        >;
         /// Suspends a job: what executes finishes; nothing else of it is dispatched until it is resumed.
         async fn suspend(
             &self,
@@ -3529,6 +3665,51 @@ pub mod job_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::wire::unary::Method::new(RetrySvc(inner));
+                        let codec = crate::wire::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.JobService/DismissRun" => {
+                    #[allow(non_camel_case_types)]
+                    struct DismissRunSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::DismissRunRequest>
+                    for DismissRunSvc<T> {
+                        type Response = super::DismissRunResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DismissRunRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::dismiss_run(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::wire::unary::Method::new(DismissRunSvc(inner));
                         let codec = crate::wire::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -12088,7 +12269,8 @@ pub enum JobAct {
     Cancel = 1,
     /// As JobService.Terminate, to runs.
     Terminate = 2,
-    /// As JobService.Retry, to runs, or to jobs for their last dead run.
+    /// As JobService.Retry, to runs, or to jobs for their last dead run. Skips a run that was already retried (outcome
+    /// `ALREADY_RETRIED`) or dismissed (`ALREADY_DISMISSED`).
     Retry = 3,
     /// As JobService.Suspend, to jobs.
     Suspend = 4,
@@ -12096,8 +12278,11 @@ pub enum JobAct {
     Resume = 5,
     /// As JobService.Trigger, to jobs.
     Trigger = 6,
-    /// As JobService.Delete, to jobs.
+    /// As JobService.Delete, to jobs. A run stands for its job only if the job has ended, or if it is the live run of a one-shot
+    /// job; any other run is skipped (outcome `JOB_IS_LIVE`).
     Delete = 7,
+    /// As JobService.DismissRun, to runs, or to jobs for their last dead run.
+    Dismiss = 8,
 }
 impl JobAct {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -12114,6 +12299,7 @@ impl JobAct {
             Self::Resume => "JOB_ACT_RESUME",
             Self::Trigger => "JOB_ACT_TRIGGER",
             Self::Delete => "JOB_ACT_DELETE",
+            Self::Dismiss => "JOB_ACT_DISMISS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -12127,6 +12313,7 @@ impl JobAct {
             "JOB_ACT_RESUME" => Some(Self::Resume),
             "JOB_ACT_TRIGGER" => Some(Self::Trigger),
             "JOB_ACT_DELETE" => Some(Self::Delete),
+            "JOB_ACT_DISMISS" => Some(Self::Dismiss),
             _ => None,
         }
     }

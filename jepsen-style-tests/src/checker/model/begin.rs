@@ -4,22 +4,33 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::rhythm::{LIVE_MAX, Rhythm};
-use super::{Beyond, Job, Model, Run, Settled, Skip, State, Stop, Tracker};
+use super::{Beyond, Job, Model, QUEUED, Run, Settled, Skip, State, Stop, Tracker};
 use crate::checker::command::{JobType, OnConflict, Spec};
 use crate::checker::reply::{Fate, Push, Reply, SubmitAnswer};
 use crate::checker::words::{At, Id, RunRef};
 
 impl Model {
-    pub(super) fn submit(&mut self, spec: &Spec) -> Result<SubmitAnswer, Beyond> {
+    pub(super) fn submit(
+        &mut self,
+        spec: &Spec,
+        recorded: Option<&SubmitAnswer>,
+    ) -> Result<SubmitAnswer, Beyond> {
         let key = (spec.node_group.clone(), spec.task_id.clone());
         let holder = self.keys.get(&key).copied().filter(|id| self.jobs[id].lives);
         match (holder, spec.on_conflict) {
             (Some(id), OnConflict::Ignore) => return Ok(SubmitAnswer::Exists(id)),
             (Some(id), OnConflict::Reject) => return Ok(SubmitAnswer::Conflict(id)),
             (Some(id), OnConflict::Replace) => {
+                // The log export has no payloads, so only the recorded revision shows that they were equal too.
+                let unchanged = SubmitAnswer::Replaced { job: id, revision: self.jobs[&id].revision };
+                if self.may_be_unchanged(id, spec) && recorded == Some(&unchanged) {
+                    return Ok(unchanged);
+                }
                 self.settle_before_the_end(id);
                 // The last of its instants may have ended it.
                 if self.jobs[&id].lives {
+                    // Its line in the job log.
+                    self.ids.unsure |= self.is_level_7;
                     return self.replace(id, spec);
                 }
             }
@@ -46,6 +57,12 @@ impl Model {
         self.jobs.insert(id, job);
         self.start_schedule(id)?;
         Ok(SubmitAnswer::Accepted(id))
+    }
+
+    fn may_be_unchanged(&self, id: Id, spec: &Spec) -> bool {
+        let old = &*self.jobs[&id].spec;
+        let same = Spec { on_conflict: old.on_conflict, first: spec.first.or(old.first), ..spec.clone() };
+        self.is_level_7 && spec.is_periodic() && same == *old
     }
 
     /// A one-shot job gets its run, a periodic one its rhythm.
@@ -171,7 +188,13 @@ impl Model {
         if job.live > 0 && (!job.spec.is_periodic() || recorded == Some(&still_live)) {
             return still_live;
         }
-        self.by_hand(at.job).map_or_else(Reply::refused, Reply::Retried)
+        let is_queued = self.is_level_7 && job.live > 0 && job.spec.rely_on_prev_cycle;
+        let retry = self.by_hand(at.job);
+        if let Some(retry) = retry.ok().filter(|_| is_queued) {
+            self.unqueue(retry);
+            self.make_wait(retry, QUEUED);
+        }
+        retry.map_or_else(Reply::refused, Reply::Retried)
     }
 
     /// A run by hand, or why there can be none.

@@ -1,6 +1,6 @@
 //! How executions, runs and jobs end.
 
-use super::{Beyond, Model, State, Stop};
+use super::{Beyond, Model, QUEUED, State, Stop};
 use crate::checker::command::{Action, Backoff, Completion, JobRef};
 use crate::checker::reply::{CancelAnswer, CompleteAnswer, Fate, Reply};
 use crate::checker::words::{Id, RunRef};
@@ -139,6 +139,15 @@ impl Model {
 
     pub(super) fn finish(&mut self, at: RunRef, fate: Fate) {
         self.set_ended(at, fate);
+        let job = &self.jobs[&at.job];
+        if job.live > 0
+            && let Some(number) = job.live_numbers().first().copied()
+            && job.runs[&number].state == (State::Waiting { until: QUEUED })
+        {
+            let next = RunRef { job: at.job, number };
+            self.unqueue(next);
+            self.make_ready(next);
+        }
         self.end_job_if_over(at.job);
     }
 

@@ -44,8 +44,13 @@ pub(crate) struct Model {
     periodic: BTreeSet<Id>,
     requests: Requests,
     reclaims_max: Option<u64>,
+    /// The feature level is 7 or higher: unchanged jobs are not replaced, and retries wait for earlier runs.
+    is_level_7: bool,
     ids: Ids,
 }
+
+/// The time until which a queued retry waits: it becomes ready when the earlier runs of its job have ended.
+const QUEUED: i64 = i64::MAX;
 
 /// The product's default for how often a run is taken back before it is dead.
 const RECLAIMS_MAX: u64 = 5;
@@ -242,7 +247,11 @@ impl Model {
                 Reply::ClientOpened(client)
             }
             Command::Submit { jobs, .. } => {
-                let answers = jobs.iter().map(|spec| self.submit(spec));
+                let recorded = |at: usize| match recorded {
+                    Some(Reply::Submitted(answers)) => answers.get(at),
+                    _ => None,
+                };
+                let answers = jobs.iter().enumerate().map(|(at, spec)| self.submit(spec, recorded(at)));
                 Reply::Submitted(answers.collect::<Result<_, _>>()?)
             }
             Command::Cancel { job, .. } => {
@@ -312,7 +321,10 @@ impl Model {
                 Reply::Done {}
             }
             Command::AlarmsTold(_) | Command::SilenceAlarm(_) | Command::Note(_) => Reply::Done {},
-            Command::RaiseLevel(_) => recorded.cloned().unwrap_or(Reply::Switched(true)),
+            Command::RaiseLevel(raise) => {
+                self.is_level_7 |= raise.get("to").and_then(Value::as_u64).is_some_and(|to| to >= 7);
+                recorded.cloned().unwrap_or(Reply::Switched(true))
+            }
             Command::Once { act, .. } => self.perform(act, recorded)?,
             // Nothing of a test is old enough to be forgotten under the default limits.
             Command::Expire {} | Command::Stats {} => Reply::Done {},

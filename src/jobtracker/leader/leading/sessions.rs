@@ -447,6 +447,7 @@ pub(super) fn executions_of(
             run,
             spec,
             due: live.due,
+            planned: live.planned(),
             start_by: live.start_by.filter(|_| live.executions == 1),
             attempt: live.executions,
             retries: live.retries,

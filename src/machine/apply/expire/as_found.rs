@@ -87,7 +87,10 @@ impl<'a> Oldest<'a> {
                 rest = Some(row);
             }
         }
-        let too_many = change.kept_runs().of(group).saturating_sub(change.limits().finished_runs_max);
+        let too_many = change
+            .kept_runs()
+            .of(group, change.indexes().dead_runs())
+            .saturating_sub(change.limits().finished_runs_max);
         let may_go = count as u64 <= too_many || last_ended < change.now() - change.limits().finished_kept;
         let taken = &runs[before..];
         let runs = taken.iter().filter(|run| !run.is_whole()).count() as u64;

@@ -4,6 +4,7 @@
 //! there is more.
 
 mod as_found;
+mod dead_runs;
 mod out_of_turn;
 mod together;
 
@@ -20,7 +21,7 @@ use crate::machine::key::Key;
 use crate::machine::level::TOGETHER;
 use crate::machine::limits::{ALARM_KEPT, EXPIRE_MAX, EXPIRE_TOGETHER_MAX};
 use crate::machine::node_history;
-use crate::machine::queue::{alive, end, feedback, take_back};
+use crate::machine::queue::{alive, dead, end, feedback, take_back};
 use crate::machine::reply::Reply;
 use crate::machine::row::{LiveState, Row};
 use crate::machine::stats::minute_of;
@@ -40,6 +41,7 @@ pub(super) fn apply(change: &mut Change<'_>, found: Option<&Forget>) -> Result<R
         None => finished_runs(change)?,
     }
     deleted_jobs(change)?;
+    dead_runs::release_excess(change)?;
     old_histories(change)?;
     request_ids(change)?;
     client_sessions(change)?;
@@ -100,9 +102,10 @@ fn finished_runs(change: &mut Change<'_>) -> Result<(), BaseError> {
     }
     let too_old = change.now() - change.limits().finished_kept;
     let runs_max = change.limits().finished_runs_max;
-    for group in change.kept_runs().to_forget(too_old, runs_max) {
+    let dead_runs = change.indexes().dead_runs();
+    for group in change.kept_runs().to_forget(too_old, runs_max, dead_runs) {
         forgetting.runs_before(change, &group, too_old, usize::MAX)?;
-        let kept = change.group_row(&group)?.map_or(0, |row| row.kept);
+        let kept = change.group_row(&group)?.map_or(0, |row| row.kept) - dead_runs.count(&group);
         let too_many = usize::try_from(kept.saturating_sub(runs_max)).unwrap_or(usize::MAX);
         forgetting.runs_before(change, &group, Timestamp::MAX, too_many)?;
     }
@@ -201,7 +204,10 @@ impl Forgetting {
             if !self.log_of(change, *run)? {
                 return Ok(false);
             }
-            let ended_in = self.out_of_turn.take(change, (*run, ended.ended), group)?;
+            let ended_in = match dead::remove(change, *run, ended.ended)? {
+                Some(group) => group,
+                None => self.out_of_turn.take(change, (*run, ended.ended), group)?,
+            };
             change.delete(key)?;
             change.count(&ended_in, |row| row.kept -= 1)?;
         }

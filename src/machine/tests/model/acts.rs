@@ -148,7 +148,12 @@ impl Model {
             self.rare("triggered early");
             return Reply::Acted(ActAnswer::Triggered(run));
         }
-        match self.by_hand(id) {
+        let job = &self.jobs[&id];
+        let last = RunId { job: id, number: job.next_number.saturating_sub(1) };
+        let is_dead = self.run(last).is_some_and(|run| matches!(run.state, State::Ended(Fate::Dead, _)));
+        let is_retry = self.is_extended() && is_dead && job.rhythm.is_none() && !job.spec.is_periodic();
+        let made = if is_retry { self.rerun(last, None) } else { self.by_hand(id) };
+        match made {
             Ok(run) => {
                 self.id();
                 self.rare("triggered");
@@ -183,7 +188,7 @@ impl Model {
         Reply::Acted(ActAnswer::Deleted(id))
     }
 
-    fn by_hand(&mut self, id: JobId) -> Result<RunId, Refusal> {
+    pub(super) fn by_hand(&mut self, id: JobId) -> Result<RunId, Refusal> {
         let job = &self.jobs[&id];
         let key = (job.spec.node_group.clone(), job.spec.task_id.clone());
         let holder = self.keys.get(&key).copied().filter(|holder| *holder != id);
@@ -201,16 +206,21 @@ impl Model {
     }
 
     pub(super) fn retry_last_dead(&mut self, job: &JobRef) -> Reply {
-        let Some(id) = self.find_job(job) else { return Reply::Refused(Refusal::UnknownJob) };
+        match self.last_dead(job) {
+            Ok(run) if self.is_extended() => self.retry_unresolved(run),
+            Ok(run) => self.retry(run),
+            Err(refusal) => Reply::Refused(refusal),
+        }
+    }
+
+    pub(super) fn last_dead(&self, job: &JobRef) -> Result<RunId, Refusal> {
+        let id = self.find_job(job).ok_or(Refusal::UnknownJob)?;
         let job = &self.jobs[&id];
         let seen = job.next_number.saturating_sub(LAST_RUNS_SEEN)..job.next_number;
         let is_dead = |number: &u64| {
             job.runs.get(number).is_some_and(|run| matches!(run.state, State::Ended(Fate::Dead, _)))
         };
-        match seen.rev().find(is_dead) {
-            Some(number) => self.retry(RunId { job: id, number }),
-            None => Reply::Refused(Refusal::NoDeadRun(id)),
-        }
+        seen.rev().find(is_dead).map(|number| RunId { job: id, number }).ok_or(Refusal::NoDeadRun(id))
     }
 
     pub(super) fn terminate(&mut self, id: RunId) -> Reply {
@@ -229,11 +239,15 @@ impl Model {
         if run.is_live() {
             return Reply::Refused(Refusal::StillLive(id));
         }
-        let job = &self.jobs[&id.job];
+        let (job, planned) = (&self.jobs[&id.job], run.rerun.planned.unwrap_or(run.due));
         if job.alive && job.rhythm.is_none() {
-            return Reply::Refused(Refusal::StillLive(id));
+            if !self.is_extended() || !job.spec.is_periodic() || job.suspended {
+                return Reply::Refused(Refusal::StillLive(id));
+            }
+            self.allow_several(id.job);
         }
-        match self.by_hand(id.job) {
+        let made = if self.is_extended() { self.rerun(id, Some(planned)) } else { self.by_hand(id.job) };
+        match made {
             Ok(new) => {
                 self.id();
                 self.rare("retried by hand");

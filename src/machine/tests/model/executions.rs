@@ -78,6 +78,7 @@ impl Model {
             run: id,
             spec: Arc::clone(&run.spec),
             due: run.due,
+            planned: run.rerun.planned.unwrap_or(run.due),
             start_by: run.start_by.filter(|_| run.executions == 1),
             attempt: run.executions,
             retries: run.retries,

@@ -35,6 +35,10 @@ impl Model {
             }
             (Some(job), OnConflict::Ignore) => SubmitAnswer::Exists(job),
             (Some(job), OnConflict::Reject) => SubmitAnswer::Conflict(job),
+            (Some(job), OnConflict::Replace) if self.is_unchanged(job, spec) => {
+                self.rare("unchanged");
+                SubmitAnswer::Unchanged(job, self.jobs[&job].revision)
+            }
             (Some(job), OnConflict::Replace) => {
                 self.settle_before_the_end(job);
                 if self.jobs[&job].is_alive() { self.replace(job, spec) } else { self.submit(spec) }
@@ -68,6 +72,10 @@ impl Model {
             self.rare("replaced while executing");
         } else {
             self.start(id);
+        }
+        if self.is_extended() {
+            // The line in the job log.
+            self.id();
         }
         SubmitAnswer::Replaced(id, revision)
     }
@@ -117,6 +125,7 @@ impl Model {
             superseded: false,
             despite: by_hand && job.suspended,
             recorded: BTreeSet::new(),
+            rerun: Default::default(),
         };
         job.runs.insert(job.next_number, run);
         job.next_number += 1;
@@ -129,8 +138,9 @@ impl Model {
             Fate::Skipped { reason: SkipReason::DeadlinePassed, .. } => self.rare("deadline passed"),
             Fate::Skipped { .. } | Fate::Succeeded | Fate::Failed | Fate::Cancelled => {}
         }
+        let is_protected = fate == Fate::Dead && self.is_extended();
         if let Some(live) = self.run_mut(run) {
-            live.state = State::Ended(fate, now);
+            (live.state, live.rerun.is_protected) = (State::Ended(fate, now), is_protected);
         }
         self.tell(run);
         self.end_job_if_done(run.job);

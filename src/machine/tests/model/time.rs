@@ -219,17 +219,19 @@ impl Model {
     pub(super) fn expire(&mut self) {
         let (limits, now) = (self.limits, self.now);
         let old = now - limits.finished_kept;
+        self.release_old_dead_runs();
+        let is_old =
+            |run: &Run| !run.rerun.is_protected && matches!(run.state, State::Ended(_, at) if at < old);
         let gone: Vec<(Timestamp, JobId)> = self.ends.iter().copied().filter(|(at, _)| *at < old).collect();
         let mut touched: BTreeSet<JobId> = gone.iter().map(|(_, job)| *job).collect();
         self.ends.retain(|(at, _)| *at >= old);
         for (id, job) in &mut self.jobs {
             let before = job.runs.len();
-            let forgotten =
-                job.runs.values().filter(|run| matches!(run.state, State::Ended(_, at) if at < old));
+            let forgotten = job.runs.values().filter(|run| is_old(run));
             for run in forgotten {
                 self.counts.entry(run.group.clone()).or_default().forgotten.push(run.clone());
             }
-            job.runs.retain(|_, run| !matches!(run.state, State::Ended(_, at) if at < old));
+            job.runs.retain(|_, run| !is_old(run));
             if job.runs.len() < before {
                 touched.insert(*id);
                 *self.rare.entry("expired").or_default() += 1;

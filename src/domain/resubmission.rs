@@ -1,0 +1,34 @@
+//! Compares a submitted job with the stored one, so that registering an unchanged schedule changes nothing.
+
+use super::{JobSpec, JobType, RepeatSchedule, Schedule, Timestamp};
+
+impl JobSpec {
+    /// Whether this is a cron or repeat job.
+    pub fn is_periodic(&self) -> bool {
+        matches!(self.job_type(), JobType::Cron | JobType::Repeat)
+    }
+
+    /// The specification as it is stored: the caller travels only with the submit.
+    pub fn without_actor(&self) -> JobSpec {
+        let mut spec = self.clone();
+        spec.extension.actor = None;
+        spec
+    }
+
+    /// Whether this specification, submitted at `now`, defines the same job as `stored`.
+    ///
+    /// Fields that describe the submit are ignored. So is a missing first time once the stored one has passed. Every other
+    /// field counts, including secret values and fields that are added later.
+    pub fn is_equivalent_to(&self, stored: &JobSpec, now: Timestamp) -> bool {
+        let mut spec = self.without_actor();
+        spec.trace.clone_from(&stored.trace);
+        spec.submitted_by.clone_from(&stored.submitted_by);
+        spec.on_conflict = stored.on_conflict;
+        if let (Schedule::Repeat(RepeatSchedule { first: first @ None, .. }), Schedule::Repeat(old)) =
+            (&mut spec.schedule, &stored.schedule)
+        {
+            *first = old.first.filter(|first| *first <= now);
+        }
+        spec == *stored
+    }
+}

@@ -1,0 +1,48 @@
+//! Moves dead runs into and out of the dead-run table, which protects them from the retention of finished runs.
+//!
+//! Every finished run is in exactly one of two tables: the dead-run table or the index of finished runs.
+
+use std::sync::Arc;
+
+use crate::domain::{NodeGroup, RunId, Timestamp};
+use crate::machine::base::BaseError;
+use crate::machine::change::Change;
+use crate::machine::key::Key;
+use crate::machine::row::{LedgerRow, Row};
+
+/// Enters a run that has just ended dead.
+pub(in crate::machine) fn protect(change: &mut Change<'_>, group: &NodeGroup, run: RunId) {
+    change.put_new(Key::DeadRun(group.clone(), change.now(), run), Row::DeadRun);
+}
+
+/// Replaces the ledger row of a run and, if the run was protected, moves it to the index of finished runs.
+///
+/// The catalogue learns how a run ended only from a ledger row that is written together with the index row.
+pub(in crate::machine) fn release(
+    change: &mut Change<'_>,
+    run: RunId,
+    old: Arc<LedgerRow>,
+    new: LedgerRow,
+) -> Result<(), BaseError> {
+    let ended = old.ended;
+    change.put_ledger_again(run, old, new)?;
+    let Some(group) = remove(change, run, ended)? else { return Ok(()) };
+    change.kept_runs().include(&group, ended);
+    change.put_plain(Key::Finished(group, ended, run), Row::Finished(Vec::new()))
+}
+
+/// Removes a run from the dead-run table. Returns its node group if it was there.
+pub(in crate::machine) fn remove(
+    change: &mut Change<'_>,
+    run: RunId,
+    ended: Timestamp,
+) -> Result<Option<NodeGroup>, BaseError> {
+    let Some(group) = change.indexes().dead_runs().group_of(ended, run) else { return Ok(None) };
+    let key = Key::DeadRun(group.clone(), ended, run);
+    // The index shows the state before this command.
+    if !change.has(&key)? {
+        return Ok(None);
+    }
+    change.delete(key)?;
+    Ok(Some(group.clone()))
+}

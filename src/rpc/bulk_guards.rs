@@ -1,0 +1,97 @@
+//! Keeps a bulk action from doing more than its caller selected: it neither repeats a retry nor deletes a live job
+//! through one of its runs. The guards are reads, so they hold at every feature level.
+
+use tonic::Status;
+
+use super::acts;
+use super::edge::{command, read};
+use crate::domain::{JobId, RunId};
+use crate::jobtracker::{Asking, JobTracker};
+use crate::machine::command::{JobRef, RequestKey, RetryOf};
+use crate::machine::reply::Refusal;
+use crate::machine::{BaseError, Command, JobState, Machine, Reply, Resolution, Rows, RunState, level};
+use crate::wire::pb;
+
+/// The outcome of a bulk action on one object, if the action was not applied.
+pub(super) type Skipped = Option<&'static str>;
+
+const ALREADY_RETRIED: Skipped = Some("ALREADY_RETRIED");
+const ALREADY_DISMISSED: Skipped = Some("ALREADY_DISMISSED");
+
+/// Retries a run unless it was already retried or dismissed.
+pub(super) async fn retry(tracker: &JobTracker, request: pb::RetryRequest) -> Result<Skipped, Status> {
+    let mut retry = acts::retry_command(request)?;
+    let (job, run) = match retry.of {
+        RetryOf::Run(run) | RetryOf::Unresolved(run) => (run.job, Some(run)),
+        RetryOf::LastDead(JobRef::Id(job)) => (job, None),
+        RetryOf::LastDead(JobRef::Key(..)) => unreachable!("a bulk action names jobs by their ids"),
+    };
+    if tracker.look(Machine::feature_level) < level::EXTENSIONS {
+        // The state machine cannot check yet, so two concurrent bulk retries may both pass.
+        if let Some(outcome) = check(tracker, job, &retry.request, |rows| resolved(rows, job, run)).await? {
+            return Ok(Some(outcome));
+        }
+    } else if let Some(run) = run {
+        retry.of = RetryOf::Unresolved(run);
+    }
+    let done = command(tracker, Command::Retry(retry)).await?;
+    Ok(match (&done.reply, acts::retry_outcome(&done)?) {
+        (Reply::Refused(Refusal::AlreadyRetried(_)), _) => ALREADY_RETRIED,
+        (Reply::Refused(Refusal::AlreadyDismissed(_)), _) => ALREADY_DISMISSED,
+        (_, pb::RetryOutcome::Accepted) => None,
+        (_, outcome) => Some(outcome.as_str_name().trim_start_matches("RETRY_OUTCOME_")),
+    })
+}
+
+/// Deletes the job of a run if the job has ended, or if the run is the live run of a one-shot job.
+pub(super) async fn delete_job_of(
+    tracker: &JobTracker,
+    run: RunId,
+    mut request: pb::DeleteRequest,
+) -> Result<Skipped, Status> {
+    request.target = Some(pb::delete_request::Target::JobId(run.job.to_string()));
+    let key = acts::delete_of(request.clone())?.request;
+    if let Some(outcome) = check(tracker, run.job, &key, |rows| job_outlives(rows, run)).await? {
+        return Ok(Some(outcome));
+    }
+    Ok(match acts::delete(tracker, request).await?.outcome() {
+        pb::DeleteOutcome::Deleted => None,
+        outcome => Some(outcome.as_str_name().trim_start_matches("DELETE_OUTCOME_")),
+    })
+}
+
+/// Checks the named run, or else the job's last dead one.
+fn resolved(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, BaseError> {
+    let run = if run.is_some() { run } else { rows.last_dead_run(job)? };
+    Ok(match run.map(|run| rows.resolution(run)).transpose()?.flatten() {
+        Some(Resolution::Retried) => ALREADY_RETRIED,
+        Some(Resolution::Dismissed) => ALREADY_DISMISSED,
+        None => None,
+    })
+}
+
+fn job_outlives(rows: &Rows<'_>, run: RunId) -> Result<Skipped, BaseError> {
+    let (Some(run), Some(job)) = (rows.run(run)?, rows.job_view(run.job)?) else {
+        return Ok(Some("NOT_FOUND"));
+    };
+    let is_whole_job = matches!(run.state, RunState::Live(_)) && job.periodic.is_none();
+    let has_ended = matches!(job.state, JobState::Ended(_));
+    Ok((!is_whole_job && !has_ended).then_some("JOB_IS_LIVE"))
+}
+
+/// Evaluates a guard on a job. A repeated request passes, to get its first response. So does a job that is unknown or outside the
+/// caller's scope, which the command itself rejects.
+async fn check(
+    tracker: &JobTracker,
+    job: JobId,
+    request: &RequestKey,
+    guard: impl FnOnce(&Rows<'_>) -> Result<Skipped, BaseError>,
+) -> Result<Skipped, Status> {
+    let scope = Asking::scope();
+    let look = |machine: &Machine| {
+        let rows: &Rows<'_> = machine.tables();
+        let is_visible = rows.job_row(job)?.is_some_and(|row| scope.has_job(&row.spec));
+        if is_visible && rows.first_reply(request)?.is_none() { guard(rows) } else { Ok(None) }
+    };
+    Ok(read(tracker, pb::Consistency::Linearizable.into(), look).await?.0)
+}
