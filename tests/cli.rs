@@ -3,6 +3,7 @@
 
 mod arguments;
 mod backups;
+mod bulk;
 mod imports;
 mod secrets;
 mod shown;

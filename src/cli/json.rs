@@ -37,7 +37,7 @@ records! {
     Alarm AlarmTarget AuditRecord ClusterNode GetCallerResponse Token Feedback FeedbackGroup GroupStats JobLogEntry JobTrackerAddress Limit Node NodeEvent NodeGroup NodeLogLevel
     ProcessInfo Run Series Silence SlowEntry StoredFeedback StoredJob
     // What became of an act.
-    CancelResponse CreateTokenResponse RevokeTokenResponse DeleteResponse DigestResponse DrainTaskTrackerResponse DropFeedbackResponse FinishUpgradeResponse InitResponse
+    CancelResponse CreateTokenResponse RevokeTokenResponse DeleteResponse DigestResponse DismissRunResponse DrainTaskTrackerResponse DropFeedbackResponse FinishUpgradeResponse InitResponse
     PauseGroupResponse ResumeGroupResponse ResumeResponse RetryFeedbackResponse RetryResponse SetSlotsResponse
     SilenceAlarmResponse SuspendResponse TerminateResponse TestTargetResponse TriggerResponse
     UndrainTaskTrackerResponse UnsilenceAlarmResponse UpdateResponse WaitResponse

@@ -1,4 +1,4 @@
-//! `raftsman job cancel`, `terminate` and `retry`: each says exactly what it meant.
+//! `raftsman job cancel`, `terminate`, `retry` and `dismiss`: each says exactly what it meant.
 
 use super::super::Global;
 use super::super::connect::jobs;
@@ -46,13 +46,31 @@ pub(super) struct Terminate {
 
 /// Run a finished run again, as a new run of its job
 ///
-/// Of a job its last dead run is run again.
+/// The new run keeps the planned time. Given a job, its last dead run is retried, unless that run was already
+/// retried or dismissed.
 ///
 /// Example:
 ///   raftsman job list --state dead -o id | xargs -rn1 raftsman job retry
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Retry {
+    #[command(flatten)]
+    target: RunTarget,
+    /// Shown in the job log
+    #[arg(long, default_value = "", hide_default_value = true)]
+    reason: String,
+}
+
+/// Take a dead run out of the dead queue without running it
+///
+/// The run stays in the history and its job is not changed. Given a job, its last dead run is dismissed.
+/// Exits 6 if the run is not dead, 3 if it is unknown.
+///
+/// Example:
+///   raftsman job list --queue dead -o id | xargs -rn1 raftsman job dismiss
+#[derive(Debug, clap::Args)]
+#[command(verbatim_doc_comment)]
+pub(super) struct Dismiss {
     #[command(flatten)]
     target: RunTarget,
     /// Shown in the job log
@@ -162,10 +180,44 @@ fn retried(outcome: pb::RetryOutcome, id: &str) -> Outcome {
             Err(Failure::Conflict(format!("run {id} or its job has not ended; nothing changed")))
         }
         pb::RetryOutcome::NotDead => Err(Failure::Conflict(format!(
-            "job {id} has no dead run; `raftsman job trigger {id}` runs it now"
+            "job {id} has no dead run, or its last one was already retried or dismissed; `raftsman job trigger {id}` runs it now"
         ))),
         pb::RetryOutcome::NotFound | pb::RetryOutcome::Unspecified => {
             Err(Failure::NotFound(format!("nothing is known of {id}; see `raftsman job runs`")))
+        }
+    }
+}
+
+impl Dismiss {
+    pub(super) async fn run(self, global: &Global) -> Outcome {
+        let client = global.connect.client().await?;
+        let id = self.target.id(&client).await?;
+        let mut request =
+            pb::DismissRunRequest { reason: self.reason, idempotency: named(), ..Default::default() };
+        if id.contains('/') {
+            request.run_id.clone_from(&id);
+        } else {
+            request.last_dead_of = Some(pb::dismiss_run_request::LastDeadOf::JobId(id.clone()));
+        }
+        let response =
+            client.call(request, async |via, request| jobs(via).dismiss_run(request).await).await?;
+        let outcome = response.outcome();
+        let (run, state) = if response.run_id.is_empty() { (&id, "") } else { (&response.run_id, "DEAD") };
+        print(global, &response, run, word(outcome.as_str_name(), "DISMISS_OUTCOME_"), state)?;
+        dismissed(outcome, &id)
+    }
+}
+
+fn dismissed(outcome: pb::DismissOutcome, id: &str) -> Outcome {
+    use pb::DismissOutcome::{AlreadyDismissed, AlreadyRetried, Dismissed, NotDead, NotFound, Unspecified};
+    match outcome {
+        Dismissed | AlreadyDismissed | AlreadyRetried => Ok(()),
+        NotDead if id.contains('/') => {
+            Err(Failure::Conflict(format!("run {id} is not dead; nothing changed")))
+        }
+        NotDead => Err(Failure::Conflict(format!("job {id} has no recent dead run; nothing changed"))),
+        NotFound | Unspecified => {
+            Err(Failure::NotFound(format!("{id} was not found; see `raftsman job runs`")))
         }
     }
 }

@@ -1,7 +1,5 @@
 //! `raftsman job bulk`: the same done to all jobs that match, in steps.
 
-use std::collections::BTreeSet;
-
 use clap::ValueEnum;
 use serde_json::json;
 
@@ -10,17 +8,23 @@ use super::super::cluster::confirm;
 use super::super::connect::{named, selections};
 use super::super::failure::{Failure, Outcome};
 use super::super::output::{Row, Shape, column, say};
+use super::bulk_targets::{Targets, jobs_of, sample};
 use super::show::Filter;
 use crate::client::JobClient;
-use crate::wire::pb;
+use crate::wire::{Reason, pb};
 
 /// Jobs of one call: each call says how far it is.
 const STEP: usize = 1_000;
+/// Outcomes of runs that a bulk action leaves alone by design. They are listed but are no failure.
+const SKIPPED: [&str; 3] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "JOB_IS_LIVE"];
 
 /// Do the same to all jobs that match
 ///
 /// What matches is taken first, at most 100,000, and told with its number; what comes later is left alone. It goes on
 /// through a change of the leader. What was refused is listed, and then it exits 6.
+///
+/// `retry` skips runs that were already retried or dismissed. In a queue of runs, `delete` and `cancel` skip the runs of
+/// live periodic jobs and the finished runs of any live job.
 ///
 /// Examples:
 ///   raftsman job bulk retry --queue dead --ended-since 1h --dry-run
@@ -54,6 +58,8 @@ enum Act {
     #[value(alias = "kill")]
     Terminate,
     Retry,
+    /// Dead runs
+    Dismiss,
     Suspend,
     Resume,
     Trigger,
@@ -67,6 +73,7 @@ impl From<Act> for pb::JobAct {
             Act::Cancel => pb::JobAct::Cancel,
             Act::Terminate => pb::JobAct::Terminate,
             Act::Retry => pb::JobAct::Retry,
+            Act::Dismiss => pb::JobAct::Dismiss,
             Act::Suspend => pb::JobAct::Suspend,
             Act::Resume => pb::JobAct::Resume,
             Act::Trigger => pb::JobAct::Trigger,
@@ -79,32 +86,26 @@ impl Act {
     fn name(self) -> String {
         self.to_possible_value().expect("each has a name").get_name().to_owned()
     }
-
-    /// What it is done to of what was taken: to a job once, however many of its runs match.
-    fn targets(self, ids: Vec<String>) -> Vec<String> {
-        if matches!(self, Act::Terminate | Act::Retry) {
-            return ids;
-        }
-        let mut seen = BTreeSet::new();
-        let jobs = ids.into_iter().map(|id| id.split('/').next().unwrap_or_default().to_owned());
-        jobs.filter(|id| seen.insert(id.clone())).collect()
-    }
 }
 
 impl Bulk {
     pub(super) async fn run(self, global: &Global) -> Outcome {
         let client = global.connect.client().await?;
         let (act, filter) = (self.act, self.filter()?);
-        let call = async |via, request| selections(via).select_jobs(request).await;
-        let taken = client.read(pb::SelectJobsRequest { filter: Some(filter) }, call).await?;
-        if taken.more {
-            say(format_args!("{} match and more: those that are left need another call", taken.ids.len()));
+        let Targets { ids, spared } = Targets::of(&client, act.into(), filter).await?;
+        if !spared.is_empty() {
+            let (count, name) = (spared.len(), act.name());
+            say(format_args!(
+                "skipping {count} runs of live jobs: to {name} those jobs, select them without --queue; \
+                 `raftsman job bulk dismiss` clears dead runs"
+            ));
         }
-        let ids = act.targets(taken.ids);
+        // Deleting by a run removes its whole job, so the job is what the user must see.
+        let shown = if act == Act::Delete { jobs_of(ids.clone()) } else { ids.clone() };
         if self.dry_run {
             let row =
                 |id: &String| Row { id: id.clone(), cells: vec![id.clone()], json: json!({ "id": id }) };
-            let rows: Vec<Row> = ids.iter().map(row).collect();
+            let rows: Vec<Row> = shown.iter().map(row).collect();
             say(format_args!("{} match; nothing was done", ids.len()));
             return Ok(global.output().print(Shape::Many, &[column("ID")], &rows)?);
         }
@@ -112,17 +113,20 @@ impl Bulk {
             say("nothing matches");
             return Ok(global.output().print::<serde_json::Value>(Shape::Many, &REFUSED, &[])?);
         }
-        confirm(&format!("{} all {} that match", act.name(), ids.len()), self.yes)?;
+        if !self.yes {
+            let sample = sample(&client, &shown).await?;
+            confirm(&format!("{} all {} that match: {sample}", act.name(), ids.len()), false)?;
+        }
         let refused = in_steps(&client, act, &ids, &self.reason).await?;
         let rows: Vec<Row> = refused.iter().map(refused_row).collect();
         global.output().print(Shape::Many, &REFUSED, &rows)?;
-        if refused.is_empty() {
-            return Ok(());
+        match refused.iter().filter(|one| !SKIPPED.contains(&one.outcome.as_str())).count() {
+            0 => Ok(()),
+            count => Err(Failure::Conflict(format!("{count} of {} were refused", ids.len()))),
         }
-        Err(Failure::Conflict(format!("{} of {} were refused", refused.len(), ids.len())))
     }
 
-    /// Only what executes can be stopped.
+    /// Only what executes can be stopped, and only dead runs can be dismissed.
     fn filter(&self) -> Result<pb::ListJobsRequest, Failure> {
         let mut filter = self.filter.clone().request()?;
         if filter == pb::ListJobsRequest::default() && !self.all {
@@ -133,6 +137,13 @@ impl Bulk {
                 pb::Queue::Unspecified => filter.set_queue(pb::Queue::Executing),
                 pb::Queue::Executing => {}
                 _ => return Err(Failure::usage("--queue", "is not executing: nothing else can be stopped")),
+            }
+        }
+        if self.act == Act::Dismiss {
+            match filter.queue() {
+                pb::Queue::Unspecified => filter.set_queue(pb::Queue::Dead),
+                pb::Queue::Dead => {}
+                _ => return Err(Failure::usage("--queue", "is not dead: only dead runs can be dismissed")),
             }
         }
         Ok(filter)
@@ -147,14 +158,21 @@ async fn in_steps(
 ) -> Result<Vec<pb::RefusedAct>, Failure> {
     let (mut refused, mut asked) = (Vec::new(), 0);
     for step in ids.chunks(STEP) {
-        let request = pb::ActOnJobsRequest {
+        let request = |ids| pb::ActOnJobsRequest {
             act: pb::JobAct::from(act).into(),
-            ids: step.to_vec(),
+            ids,
             reason: reason.to_owned(),
             idempotency: named(),
         };
         let call = async |via, request| selections(via).act_on_jobs(request).await;
-        refused.extend(client.call(request, call).await?.refused);
+        let response = match client.call(request(step.to_vec()), call).await {
+            // Released JobTrackers delete by job id only.
+            Err(error) if act == Act::Delete && error.reason() == Some(Reason::InvalidArgument) => {
+                client.call(request(jobs_of(step.to_vec())), call).await
+            }
+            response => response,
+        };
+        refused.extend(response?.refused);
         asked += step.len();
         say(format_args!("{}: {asked} of {}, {} refused", act.name(), ids.len(), refused.len()));
     }
@@ -200,12 +218,5 @@ mod tests {
     fn what_is_stopped_executes() {
         assert_eq!(filter("terminate -g trade").unwrap().queue(), pb::Queue::Executing);
         assert!(filter("terminate --queue dead").unwrap_err().contains("--queue"));
-    }
-
-    #[test]
-    fn a_job_is_taken_once_however_many_of_its_runs_match() {
-        let ids = || ["42.0/1", "42.0/3", "43.0"].map(String::from).to_vec();
-        assert_eq!(Act::Delete.targets(ids()), ["42.0", "43.0"]);
-        assert_eq!(Act::Retry.targets(ids()), ids());
     }
 }

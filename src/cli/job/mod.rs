@@ -2,6 +2,7 @@
 
 mod act;
 mod bulk;
+mod bulk_targets;
 mod counted;
 mod logs;
 mod show;
@@ -40,6 +41,7 @@ enum Verb {
     Cancel(act::Cancel),
     Terminate(act::Terminate),
     Retry(act::Retry),
+    Dismiss(act::Dismiss),
     Suspend(steer::Suspend),
     Resume(steer::Resume),
     Trigger(steer::Trigger),
@@ -60,6 +62,7 @@ impl JobCommand {
             Verb::Cancel(cancel) => cancel.run(global).await,
             Verb::Terminate(terminate) => terminate.run(global).await,
             Verb::Retry(retry) => retry.run(global).await,
+            Verb::Dismiss(dismiss) => dismiss.run(global).await,
             Verb::Suspend(suspend) => suspend.run(global).await,
             Verb::Resume(resume) => resume.run(global).await,
             Verb::Trigger(trigger) => trigger.run(global).await,
@@ -128,7 +131,11 @@ const CELL_CHARS_MAX: usize = 80;
 
 fn run_row(run: &pb::Run) -> Row<Shown> {
     let state = json::run_state(run.state());
-    let why = json::word(run.skip_reason().as_str_name(), "SKIP_REASON_");
+    let why = match () {
+        () if !run.retried_by.is_empty() => format!("retried by {}", run.retried_by),
+        () if run.dismissed => "dismissed".to_owned(),
+        () => json::word(run.skip_reason().as_str_name(), "SKIP_REASON_").to_owned(),
+    };
     let last = run.attempts.last().map(|attempt| attempt.tasktracker.clone()).unwrap_or_default();
     Row {
         id: run.run_id.clone(),

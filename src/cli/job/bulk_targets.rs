@@ -1,0 +1,143 @@
+//! Turns the filter of `raftsman job bulk` into the ids to act on, so that a dry run and the confirmation show exactly those.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::connect::{jobs, selections};
+use super::super::failure::Failure;
+use super::super::output::say;
+use crate::client::JobClient;
+use crate::wire::pb;
+
+/// The most job ids that one filter may name.
+const FILTER_IDS_MAX: usize = 1_000;
+/// The targets that a confirmation names.
+const SHOWN_MAX: usize = 10;
+
+/// The ids to act on, and the selected runs that are left alone because their job is live.
+#[derive(Debug, Default)]
+pub(super) struct Targets {
+    pub(super) ids: Vec<String>,
+    pub(super) spared: Vec<String>,
+}
+
+impl Targets {
+    pub(super) async fn of(
+        client: &JobClient,
+        act: pb::JobAct,
+        filter: pb::ListJobsRequest,
+    ) -> Result<Targets, Failure> {
+        let selected = select(client, filter.clone()).await?;
+        if selected.more {
+            say(format_args!("{} match and more: those that are left need another call", selected.ids.len()));
+        }
+        let (ids, spared) = match act {
+            pb::JobAct::Terminate | pb::JobAct::Dismiss => (selected.ids, Vec::new()),
+            pb::JobAct::Retry => (with_failed_runs(client, selected.ids, filter).await?, Vec::new()),
+            pb::JobAct::Cancel | pb::JobAct::Delete => {
+                let live = live_jobs(client, &selected.ids, filter.queue()).await?;
+                let is_spared = |id: &String| id.contains('/') && live.contains(job_of(id));
+                let (spared, ids) = selected.ids.into_iter().partition(is_spared);
+                // The server checks the run again when it deletes, since the job may have been retried meanwhile.
+                (if act == pb::JobAct::Delete { one_per_job(ids) } else { jobs_of(ids) }, spared)
+            }
+            pb::JobAct::Suspend | pb::JobAct::Resume | pb::JobAct::Trigger | pb::JobAct::Unspecified => {
+                (jobs_of(selected.ids), Vec::new())
+            }
+        };
+        Ok(Targets { ids, spared })
+    }
+}
+
+/// The first few ids with their task ids, for a confirmation.
+pub(super) async fn sample(client: &JobClient, ids: &[String]) -> Result<String, Failure> {
+    let shown = &ids[..ids.len().min(SHOWN_MAX)];
+    let job_ids = shown.iter().map(|id| job_of(id).to_owned()).collect();
+    let request = pb::ListJobsRequest { job_ids, ..Default::default() };
+    let listed = client.read(request, async |via, request| jobs(via).list_jobs(request).await).await?.jobs;
+    let name = |id: &String| {
+        let spec = listed.iter().find(|job| job.job_id == job_of(id)).and_then(|job| job.spec.as_ref());
+        spec.map_or_else(|| id.clone(), |spec| format!("{id} ({}/{})", spec.node_group, spec.task_id))
+    };
+    let names = shown.iter().map(name).collect::<Vec<_>>().join(", ");
+    Ok(match ids.len() - shown.len() {
+        0 => names,
+        more => format!("{names} and {more} more, which --dry-run lists"),
+    })
+}
+
+/// Each job once, however many of its runs are among the ids.
+pub(super) fn jobs_of(ids: Vec<String>) -> Vec<String> {
+    one_per_job(ids).iter().map(|id| job_of(id).to_owned()).collect()
+}
+
+fn one_per_job(ids: Vec<String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    ids.into_iter().filter(|id| seen.insert(job_of(id).to_owned())).collect()
+}
+
+fn job_of(id: &str) -> &str {
+    id.split_once('/').map_or(id, |(job, _)| job)
+}
+
+/// The jobs that have more to run than the selected runs: in a queue of finished runs all live jobs, else the periodic ones.
+async fn live_jobs(
+    client: &JobClient,
+    ids: &[String],
+    queue: pb::Queue,
+) -> Result<BTreeSet<String>, Failure> {
+    use pb::JobState::{Executing, Ready, Suspended, Waiting};
+    let states = [Waiting, Ready, Executing, Suspended].map(i32::from).to_vec();
+    let job_types: &[pb::JobType] = match queue {
+        pb::Queue::Finished | pb::Queue::Dead => &[pb::JobType::Unspecified],
+        _ => &[pb::JobType::Cron, pb::JobType::Repeat],
+    };
+    let of_runs = jobs_of(ids.iter().filter(|id| id.contains('/')).cloned().collect());
+    let mut live = BTreeSet::new();
+    for job_ids in of_runs.chunks(FILTER_IDS_MAX) {
+        for job_type in job_types {
+            let (job_ids, states, job_type) = (job_ids.to_vec(), states.clone(), (*job_type).into());
+            let filter = pb::ListJobsRequest { job_ids, states, job_type, ..Default::default() };
+            live.extend(select(client, filter).await?.ids);
+        }
+    }
+    Ok(live)
+}
+
+/// Replaces each job that `--state failed` selected by its last run, because a job id stands for its last dead run.
+async fn with_failed_runs(
+    client: &JobClient,
+    ids: Vec<String>,
+    filter: pb::ListJobsRequest,
+) -> Result<Vec<String>, Failure> {
+    let failed = i32::from(pb::JobState::Failed);
+    if filter.queue() != pb::Queue::Unspecified || !filter.states.contains(&failed) {
+        return Ok(ids);
+    }
+    let filter = pb::ListJobsRequest { states: vec![failed], ..filter };
+    let failed_jobs: BTreeSet<String> = select(client, filter.clone()).await?.ids.into_iter().collect();
+    let runs = select(client, pb::ListJobsRequest { queue: pb::Queue::Finished.into(), ..filter }).await?;
+    // A job's runs come in ascending order, so its last one wins. A truncated selection may lack it.
+    let last: BTreeMap<&str, &String> = runs.ids.iter().map(|run| (job_of(run), run)).collect();
+    let last_run = |id: String| match last.get(id.as_str()) {
+        Some(run) if failed_jobs.contains(&id) && !runs.more => (*run).clone(),
+        Some(_) | None => id,
+    };
+    Ok(ids.into_iter().map(last_run).collect())
+}
+
+async fn select(client: &JobClient, filter: pb::ListJobsRequest) -> Result<pb::SelectJobsResponse, Failure> {
+    let call = async |via, request| selections(via).select_jobs(request).await;
+    Ok(client.read(pb::SelectJobsRequest { filter: Some(filter) }, call).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_is_taken_once_however_many_of_its_runs_match() {
+        let ids = || ["42.0/1", "42.0/3", "43.0"].map(String::from).to_vec();
+        assert_eq!(jobs_of(ids()), ["42.0", "43.0"]);
+        assert_eq!(one_per_job(ids()), ["42.0/1", "43.0"]);
+    }
+}
