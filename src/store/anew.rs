@@ -15,9 +15,10 @@ use super::data_dir::{DataDir, DataDirError, UnfinishedDir};
 use super::engine::Engines;
 use super::fatal::OnFatal;
 use super::log::{FlushedIndex, LogError, LogStore};
+use super::salvage::Salvage;
 use super::state::{DurableIndex, State, StateError, load_state};
 use super::types::{LogId, Membership, Node, NodeId, Payload, StoredMembership, Vote, log_id};
-use super::{RocksEngines, StateOptions};
+use super::{RocksEngines, StateOptions, StoreError, open_intact, repair};
 use crate::domain::Timestamp;
 use crate::machine::{BaseError, IdFloor, Inventory, Machine, NoIdsLeft, RawRow};
 
@@ -43,6 +44,10 @@ pub enum AnewError {
     Differs,
     #[error("the node belongs to no cluster yet: start it, and run `raftsman cluster init`")]
     NoCluster,
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("too little of this node's data is readable ({0}): recover another node, or restore a snapshot")]
+    NothingLeft(String),
 }
 
 impl From<BaseError> for AnewError {
@@ -98,6 +103,8 @@ pub async fn restore(
 pub struct StoppedNode {
     state: State,
     log: LogStore,
+    /// Set if `state` and `log` are what was readable of damaged files.
+    salvage: Option<Salvage>,
     /// Dropped last: it holds the lock.
     data_dir: DataDir,
 }
@@ -118,12 +125,32 @@ impl StoppedNode {
     /// # Errors
     /// If there is none, if it runs, or if its disk is damaged.
     pub fn open(dir: &Path) -> Result<StoppedNode, AnewError> {
-        let (data_dir, engines) = (DataDir::open_existing(dir)?, engines());
-        let durable = Arc::new(DurableIndex::default());
-        let log = LogStore::open_on(engines.open_log(&data_dir.log_dir())?, Arc::clone(&durable), told())?;
+        let data_dir = DataDir::open_existing(dir)?;
+        let (log, state) = open_stopped(&data_dir)?;
+        Ok(StoppedNode { state, log, salvage: None, data_dir })
+    }
+
+    /// Like [`StoppedNode::open`], but of a damaged node it gives what is still readable.
+    ///
+    /// # Errors
+    /// If there is no node, if it runs, or if the disk fails.
+    pub async fn open_or_salvage(dir: &Path) -> Result<StoppedNode, AnewError> {
+        let data_dir = DataDir::open_existing(dir)?;
+        let repair = match open_stopped(&data_dir) {
+            Ok((log, state)) => return Ok(StoppedNode { state, log, salvage: None, data_dir }),
+            Err(error) if error.is_damage() => {
+                data_dir.repair().unwrap_or_else(|| repair::needed(&data_dir, &error))
+            }
+            Err(error) => return Err(error.into()),
+        };
         let options = StateOptions { on_level: data_dir.on_level(), ..StateOptions::quiet() };
-        let state = open_state(&data_dir.state_dir(), &engines, &durable, options)?;
-        Ok(StoppedNode { state, log, data_dir })
+        let (state, log, salvage) = Salvage::collect(&data_dir, repair, options).await?;
+        Ok(StoppedNode { state, log, salvage: Some(salvage), data_dir })
+    }
+
+    /// The damage, if this is only what was readable of the node.
+    pub fn damage(&self) -> Option<&str> {
+        self.salvage.as_ref().map(|salvage| salvage.repair.reason.as_str())
     }
 
     /// # Errors
@@ -145,11 +172,14 @@ impl StoppedNode {
         let voters = membership.voter_ids().filter_map(|id| Some((id, membership.get_node(&id)?.clone())));
         let voters: BTreeMap<NodeId, Node> = voters.collect();
         let cluster_id = self.data_dir.cluster_id().filter(|_| !voters.is_empty());
+        if let Some(damage) = self.damage().filter(|_| !voters.contains_key(&self.data_dir.node_id())) {
+            return Err(AnewError::NothingLeft(damage.to_owned()));
+        }
         Ok(KnownCluster {
             cluster_id: cluster_id.ok_or(AnewError::NoCluster)?,
             node_id: self.data_dir.node_id(),
             voters,
-            last_index: end.saturating_sub(1),
+            last_index: end.saturating_sub(1).max(applied.map_or(0, |applied| applied.index)),
             time: self.state.machine().read().now(),
         })
     }
@@ -163,6 +193,9 @@ impl StoppedNode {
     pub async fn begin_anew(mut self, floor: IdFloor) -> Result<Begun, AnewError> {
         let known = self.cluster()?;
         let begun = Begun { cluster_id: new_cluster(), node_id: known.node_id };
+        if let Some(salvage) = &self.salvage {
+            salvage.begin(&self.data_dir)?;
+        }
         self.data_dir.leave_for(&begun.cluster_id)?;
         self.state.replay(&self.log, self.end()).await?;
         let first_index = self.state.machine().write().raise_ids(floor)?;
@@ -179,6 +212,10 @@ impl StoppedNode {
             first_term(term.unwrap_or_default(), first_index),
         )
         .await?;
+        drop(self.state);
+        if let Some(salvage) = self.salvage {
+            salvage.finish(&self.data_dir)?;
+        }
         Ok(begun)
     }
 
@@ -231,6 +268,13 @@ async fn begin(
     state.begin_at(at, &members).await?;
     log.purge(at).await?;
     Ok(())
+}
+
+fn open_stopped(data_dir: &DataDir) -> Result<(LogStore, State), StoreError> {
+    let (log, state) = open_intact(data_dir, &engines(), StateOptions::quiet(), LogStore::open_on)?;
+    // The log was synced when it was opened, and a new cluster's state goes beyond it.
+    log.flushed_index().raise(u64::MAX);
+    Ok((log, state))
 }
 
 fn open_state(

@@ -2,9 +2,12 @@
 //!
 //! ```text
 //! node.json   format, node id, cluster id
+//! node.copy   a second copy of it
 //! LOCK        held while a process uses the directory
 //! log/        the Raft log
+//! synced      how far the log was synced
 //! state/      the tables and their snapshots
+//! damaged/    the former log/ and state/, during a repair
 //! ```
 //! The node id is random and made with the directory: a wiped directory is a new node, which has no vote and no history,
 //! so that a node that forgot its votes cannot vote twice.
@@ -19,9 +22,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::fs::statvfs;
-use serde::{Deserialize, Serialize};
 
 use super::files;
+pub use super::node_file::Repair;
+use super::node_file::{COPY, NAME as NODE, NodeFile};
 use super::types::NodeId;
 use crate::machine::level::{FIRST, NEWEST};
 use crate::process::{DirectoryLock, private};
@@ -31,7 +35,11 @@ const NODE_ID_END: u64 = 1 << 53;
 /// What a file system may put into an empty directory.
 const NOT_OURS: [&str; 2] = ["lost+found", "LOCK"];
 
-const NODE: &str = "node.json";
+/// What may remain of a wiped directory, or of a crash while the first node.json was written.
+const LEFTOVERS: [&str; 4] = [COPY, "node.tmp", SYNCED, "synced.tmp"];
+
+const SYNCED: &str = "synced";
+const DAMAGED: &str = "damaged";
 const LOG: &str = "log";
 const STATE: &str = "state";
 
@@ -61,19 +69,12 @@ pub enum DataDirError {
 pub struct DataDir {
     path: PathBuf,
     node: Arc<Mutex<NodeFile>>,
+    damage_found: Mutex<Vec<String>>,
     _lock: DirectoryLock,
 }
 
 /// Writes down the feature level before anything of it is: called with each one that the state reaches.
 pub type OnLevel = Arc<dyn Fn(u32) -> io::Result<()> + Send + Sync>;
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct NodeFile {
-    format: u32,
-    /// A string, like all ids in JSON.
-    node_id: String,
-    cluster_id: Option<String>,
-}
 
 /// How much of a disk is left for us.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,14 +92,15 @@ impl DataDir {
         private::create_directory(path).map_err(at(path))?;
         let lock = DirectoryLock::take(&path.join("LOCK")).map_err(at(path))?;
         let lock = lock.ok_or_else(|| DataDirError::Locked(path.to_owned()))?;
-        let node = match fs::read_to_string(path.join(NODE)) {
-            Ok(text) => read_node(&text)?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => create(path)?,
-            Err(error) => return Err(at(path)(error)),
-        };
+        let (node, damage) = read_or_create(path)?;
         // The log or the state may be a symbolic link to another disk.
         [path, &path.join(LOG), &path.join(STATE)].into_iter().for_each(private::restrict_tree);
-        Ok(DataDir { path: path.to_owned(), node: Arc::new(Mutex::new(node)), _lock: lock })
+        let node = Arc::new(Mutex::new(node));
+        let opened = DataDir { path: path.to_owned(), node, damage_found: Mutex::default(), _lock: lock };
+        if let Some(damage) = damage {
+            opened.note_damage(format!("{damage}; it is restored from {COPY}"));
+        }
+        Ok(opened)
     }
 
     /// The same for one that must be there.
@@ -106,7 +108,7 @@ impl DataDir {
     /// # Errors
     /// Likewise, and if it is not there.
     pub fn open_existing(path: &Path) -> Result<DataDir, DataDirError> {
-        if path.join(NODE).exists() {
+        if path.join(NODE).exists() || path.join(COPY).exists() && has_data(path) {
             DataDir::open(path)
         } else {
             Err(DataDirError::NoNode(path.to_owned()))
@@ -137,7 +139,7 @@ impl DataDir {
             Some(is) => Err(DataDirError::OtherCluster { is: is.clone(), wanted: cluster_id.to_owned() }),
             None => {
                 node.cluster_id = Some(cluster_id.to_owned());
-                write_node(&self.path, &node)
+                node.write(&self.path)
             }
         }
     }
@@ -149,7 +151,7 @@ impl DataDir {
     pub fn leave_for(&mut self, cluster_id: &str) -> Result<(), DataDirError> {
         let mut node = self.node.lock();
         node.cluster_id = Some(cluster_id.to_owned());
-        write_node(&self.path, &node)
+        node.write(&self.path)
     }
 
     /// Makes the directory one of the cluster's feature level, so that an older release refuses it.
@@ -161,7 +163,7 @@ impl DataDir {
                 return Ok(());
             }
             node.format = level;
-            write_node(&path, &node).map_err(io::Error::other)
+            node.write(&path).map_err(io::Error::other)
         })
     }
 
@@ -171,6 +173,84 @@ impl DataDir {
 
     pub fn state_dir(&self) -> PathBuf {
         self.path.join(STATE)
+    }
+
+    pub(super) fn sync_record(&self) -> PathBuf {
+        self.path.join(SYNCED)
+    }
+
+    /// The damage that was found since the directory was opened, repaired or not.
+    pub fn damage_found(&self) -> Vec<String> {
+        self.damage_found.lock().clone()
+    }
+
+    pub(super) fn note_damage(&self, damage: String) {
+        tracing::warn!(damage, data_dir = %self.path.display(), "found damaged files");
+        self.damage_found.lock().push(damage);
+    }
+
+    /// The repair that is in progress, if any.
+    pub fn repair(&self) -> Option<Repair> {
+        self.node.lock().repair.clone()
+    }
+
+    /// Records durably that the node must count in no quorum.
+    #[cfg(feature = "server")]
+    pub(super) fn begin_repair(&self, repair: Repair) -> Result<(), DataDirError> {
+        self.set_repair(Some(repair))
+    }
+
+    /// Records that the node is restored, and removes the damaged files.
+    ///
+    /// # Errors
+    /// If the directory cannot be written.
+    pub fn finish_repair(&self) -> Result<(), DataDirError> {
+        self.set_repair(None)?;
+        files::remove_dir(&self.path.join(DAMAGED));
+        Ok(())
+    }
+
+    fn set_repair(&self, repair: Option<Repair>) -> Result<(), DataDirError> {
+        let mut node = self.node.lock();
+        let changed = NodeFile { repair, ..node.clone() };
+        changed.write(&self.path)?;
+        *node = changed;
+        Ok(())
+    }
+
+    /// Moves the log and the state to `damaged/`. If they are there already, it removes what an interrupted repair has written.
+    #[cfg(feature = "server")]
+    pub(super) fn set_damaged_files_aside(&self) -> Result<(), DataDirError> {
+        let aside = self.path.join(DAMAGED);
+        let set_aside = || -> io::Result<()> {
+            fs::create_dir_all(&aside)?;
+            for name in [LOG, STATE] {
+                let (from, to) = (self.path.join(name), aside.join(name));
+                fs::create_dir_all(&from)?;
+                if to.exists() { fs::remove_dir_all(&from)? } else { fs::rename(&from, &to)? }
+            }
+            files::if_present(fs::remove_file(self.sync_record()))?;
+            files::sync_dir(&aside)?;
+            files::sync_dir(&self.path)
+        };
+        set_aside().map_err(at(&aside))
+    }
+
+    /// Removes what a crash at the end of an earlier repair has left.
+    #[cfg(feature = "server")]
+    pub(super) fn remove_damaged_files(&self) -> Result<(), DataDirError> {
+        let aside = self.path.join(DAMAGED);
+        files::if_present(fs::remove_dir_all(&aside)).map_err(at(&aside))
+    }
+
+    /// The directories of the damaged log and state, whether they were set aside or not.
+    #[cfg(feature = "server")]
+    pub(super) fn damaged_files(&self) -> (PathBuf, PathBuf) {
+        let find = |name: &str| {
+            let aside = self.path.join(DAMAGED).join(name);
+            if self.repair().is_some() && aside.exists() { aside } else { self.path.join(name) }
+        };
+        (find(LOG), find(STATE))
     }
 
     /// # Errors
@@ -227,7 +307,7 @@ impl UnfinishedDir {
     /// If it cannot be written.
     pub fn finish(mut self, cluster_id: &str, level: u32) -> Result<(), DataDirError> {
         (self.node.cluster_id, self.node.format) = (Some(cluster_id.to_owned()), level);
-        write_node(&self.path, &self.node)?;
+        self.node.write(&self.path)?;
         self.is_finished = true;
         Ok(())
     }
@@ -249,46 +329,41 @@ impl DiskSpace {
     }
 }
 
-fn create(path: &Path) -> Result<NodeFile, DataDirError> {
-    let node = new_node(path)?;
-    write_node(path, &node)?;
-    Ok(node)
+/// Brings both copies of the node's file up to date. Also returns the damage to node.json, if there was any.
+fn read_or_create(path: &Path) -> Result<(NodeFile, Option<String>), DataDirError> {
+    let copy = NodeFile::read(&path.join(COPY)).ok().flatten();
+    let (node, damage) = match (NodeFile::read(&path.join(NODE)), copy) {
+        (Ok(Some(node)), copy) => {
+            if copy.as_ref() != Some(&node) {
+                node.write(path)?;
+            }
+            return Ok((node, None));
+        }
+        (Err(error @ DataDirError::Unreadable(_)), Some(copy)) => (copy, Some(error.to_string())),
+        (Ok(None), Some(copy)) if has_data(path) => (copy, Some(format!("{NODE} is missing"))),
+        (Ok(None), _) => (new_node(path)?, None),
+        (Err(error), _) => return Err(error),
+    };
+    node.write(path)?;
+    Ok((node, damage))
+}
+
+/// A directory with neither node.json nor any data was wiped.
+fn has_data(path: &Path) -> bool {
+    [LOG, STATE, DAMAGED].iter().any(|name| path.join(name).exists())
 }
 
 /// A node for a directory that holds nothing.
 fn new_node(path: &Path) -> Result<NodeFile, DataDirError> {
     let names = files::names(path).map_err(at(path))?;
-    // A node.tmp is ours: the process ended between making and naming it.
-    if names.iter().any(|name| !NOT_OURS.contains(&name.as_str()) && name != "node.tmp") {
+    if names.iter().any(|name| !NOT_OURS.contains(&name.as_str()) && !LEFTOVERS.contains(&name.as_str())) {
         return Err(DataDirError::Foreign(path.to_owned()));
     }
+    for name in LEFTOVERS {
+        files::if_present(fs::remove_file(path.join(name))).map_err(at(path))?;
+    }
     let node_id = fastrand::u64(1..NODE_ID_END).to_string();
-    Ok(NodeFile { format: FIRST, node_id, cluster_id: None })
-}
-
-fn read_node(text: &str) -> Result<NodeFile, DataDirError> {
-    let unreadable = |problem: String| DataDirError::Unreadable(problem);
-    let json: serde_json::Value =
-        serde_json::from_str(text).map_err(|error| unreadable(error.to_string()))?;
-    // The format first: a newer file may look different.
-    let format = json.get("format").and_then(serde_json::Value::as_u64);
-    let format = format.and_then(|format| u32::try_from(format).ok());
-    match format {
-        Some(FIRST..=NEWEST) => {}
-        Some(is) if is > NEWEST => return Err(DataDirError::Newer { is }),
-        Some(_) | None => return Err(unreadable("its format is missing or unknown".into())),
-    }
-    let node: NodeFile = serde_json::from_value(json).map_err(|error| unreadable(error.to_string()))?;
-    match node.node_id.parse::<NodeId>() {
-        Ok(_) => Ok(node),
-        Err(error) => Err(unreadable(format!("node_id: {error}"))),
-    }
-}
-
-fn write_node(path: &Path, node: &NodeFile) -> Result<(), DataDirError> {
-    let mut text = serde_json::to_string_pretty(node).expect("strings and a number can be written as JSON");
-    text.push('\n');
-    files::replace_file(&path.join(NODE), text.as_bytes()).map_err(at(path))
+    Ok(NodeFile { format: FIRST, node_id, cluster_id: None, repair: None })
 }
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> DataDirError {

@@ -146,6 +146,12 @@ pub trait StateEngine: Base {
         DiskUsage::default()
     }
 
+    /// # Errors
+    /// If any read has found corruption.
+    fn check_reads(&self) -> Result<(), BaseError> {
+        Ok(())
+    }
+
     /// Another generation took over: the directory goes when the last reader does.
     fn let_go(&self);
 
@@ -158,6 +164,14 @@ pub trait Engines: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// If the database cannot be opened or created.
     fn open_log(&self, dir: &Path) -> Result<Arc<dyn LogEngine>, EngineError>;
+
+    /// Opens the log without recovering or creating anything.
+    ///
+    /// # Errors
+    /// If the database cannot be opened.
+    fn read_log(&self, dir: &Path) -> Result<Arc<dyn LogEngine>, EngineError> {
+        self.open_log(dir)
+    }
 
     /// # Errors
     /// If the database cannot be opened or created.

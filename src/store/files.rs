@@ -52,6 +52,11 @@ pub(super) fn remove_dir(path: &Path) {
     }
 }
 
+/// The result of a removal, where a file that was not there counts as removed.
+pub(super) fn if_present(removed: io::Result<()>) -> io::Result<()> {
+    removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
 /// Makes a file's content durable.
 pub(super) fn sync_file(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()

@@ -7,6 +7,7 @@
 #[cfg(feature = "server")]
 pub mod anew;
 mod blocking;
+mod damage;
 pub mod data_dir;
 pub mod encoding;
 pub mod engine;
@@ -18,8 +19,13 @@ pub mod log;
 pub mod mem;
 #[cfg(any(test, feature = "simulation"))]
 pub mod mem_disk;
+mod node_file;
+#[cfg(feature = "server")]
+mod repair;
 #[cfg(feature = "server")]
 mod rocks;
+#[cfg(feature = "server")]
+mod salvage;
 #[cfg(feature = "simulation")]
 mod seeded;
 pub mod snapshot;
@@ -33,10 +39,10 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::{Engines, LogEngine};
+use engine::{Engines, LogEngine, Waiting};
 
 pub use blocking::{blocking, blocking_in_place, giving_way, thread_giving_way};
-pub use data_dir::{DataDir, DataDirError, DiskSpace, OnLevel};
+pub use data_dir::{DataDir, DataDirError, DiskSpace, OnLevel, Repair};
 pub use engine::DiskUsage;
 pub use fatal::OnFatal;
 pub use log::{FlushedIndex, LogError, LogStore};
@@ -76,14 +82,21 @@ pub enum StoreError {
     #[error(transparent)]
     State(#[from] StateError),
     #[error(
-        "the state has applied entry {applied}, but the log ends at {last:?}: acknowledged entries are gone, so this node must \
-         not vote; remove it from the cluster, wipe its directory and add it again"
+        "the state has applied entry {applied}, but the log ends at {last:?}: acknowledged entries are gone"
     )]
     LogBehindState { applied: LogId, last: Option<LogId> },
+    #[error("the log is purged up to entry {purged}, but the state ends at {applied:?}")]
+    StateBehindLog { applied: Option<LogId>, purged: LogId },
+    #[error("the log's database is missing")]
+    LogMissing,
+    #[error("the node found damage while it ran: {0}")]
+    Marked(String),
+    #[error("the node is waiting for a leader to repair it: {0}")]
+    UnderRepair(String),
 }
 
 impl Store {
-    /// On RocksDB, as a JobTracker runs.
+    /// On RocksDB, without repairing anything.
     ///
     /// # Errors
     /// If the directory is not usable, or what is in it is damaged.
@@ -105,33 +118,80 @@ impl Store {
     fn open_with(
         dir: &Path,
         engines: &Arc<dyn Engines>,
-        mut options: StateOptions,
-        open_log: impl FnOnce(Arc<dyn LogEngine>, Arc<DurableIndex>, OnFatal) -> Result<LogStore, LogError>,
+        options: StateOptions,
+        open: impl FnOnce(Arc<dyn LogEngine>, Arc<DurableIndex>, OnFatal) -> Result<LogStore, LogError>,
     ) -> Result<Store, StoreError> {
         let data_dir = DataDir::open(dir)?;
-        options.on_level = data_dir.on_level();
-        let durable = Arc::new(DurableIndex::default());
-        let engine = engines.open_log(&data_dir.log_dir())?;
-        let log = open_log(engine, Arc::clone(&durable), Arc::clone(&options.on_fatal))?;
-        let flushed = Arc::clone(log.flushed_index());
-        let state = State::open(&data_dir.state_dir(), Arc::clone(engines), flushed, durable, options)?;
-        let store = Store { log, state, data_dir };
-        store.check()?;
-        Ok(store)
-    }
-
-    /// The state may be ahead of the log only right after a snapshot was installed, before the log was purged.
-    fn check(&self) -> Result<(), StoreError> {
-        let (applied, _) = self.state.position().map_err(StateError::from)?;
-        let (last, snapshot) = (self.log.last_log_id(), self.state.current_snapshot());
-        let installed = snapshot.and_then(|snapshot| snapshot.meta().last_log_id);
-        match applied {
-            Some(applied) if Some(applied) > last && Some(applied) > installed => {
-                Err(StoreError::LogBehindState { applied, last })
-            }
-            Some(_) | None => Ok(()),
+        let (log, state) = open_intact(&data_dir, engines, options, open)?;
+        if has_files(&**engines) {
+            log.keep_sync_record(&data_dir.sync_record())?;
         }
+        Ok(Store { log, state, data_dir })
     }
+}
+
+/// Opens and verifies the log and the state of a directory that is not under repair.
+fn open_intact(
+    data_dir: &DataDir,
+    engines: &Arc<dyn Engines>,
+    options: StateOptions,
+    open: impl FnOnce(Arc<dyn LogEngine>, Arc<DurableIndex>, OnFatal) -> Result<LogStore, LogError>,
+) -> Result<(LogStore, State), StoreError> {
+    if let Some(repair) = data_dir.repair() {
+        return Err(StoreError::UnderRepair(repair.reason));
+    }
+    let durable = Arc::new(DurableIndex::default());
+    let log = open_log(data_dir, &**engines, &durable, &options, open)?;
+    let state = open_state(data_dir, engines, &log, &durable, options)?;
+    Ok((log, state))
+}
+
+fn open_log(
+    data_dir: &DataDir,
+    engines: &dyn Engines,
+    durable: &Arc<DurableIndex>,
+    options: &StateOptions,
+    open: impl FnOnce(Arc<dyn LogEngine>, Arc<DurableIndex>, OnFatal) -> Result<LogStore, LogError>,
+) -> Result<LogStore, StoreError> {
+    if has_files(engines) {
+        damage::check_log(data_dir, engines)?;
+    }
+    let on_fatal = damage::marking(&data_dir.log_dir(), &options.on_fatal);
+    Ok(open(engines.open_log(&data_dir.log_dir())?, Arc::clone(durable), on_fatal)?)
+}
+
+fn open_state(
+    data_dir: &DataDir,
+    engines: &Arc<dyn Engines>,
+    log: &LogStore,
+    durable: &Arc<DurableIndex>,
+    options: StateOptions,
+) -> Result<State, StoreError> {
+    let (dir, flushed) = (data_dir.state_dir(), Arc::clone(log.flushed_index()));
+    if !dir.exists() && data_dir.cluster_id().is_some() && data_dir.repair().is_none() {
+        data_dir.note_damage("the state's directory is missing".into());
+    }
+    let on_fatal = damage::marking(&dir, &options.on_fatal);
+    let options = StateOptions { on_level: data_dir.on_level(), on_fatal, ..options };
+    let state = State::open(&dir, Arc::clone(engines), flushed, Arc::clone(durable), options)?;
+    if has_files(&**engines) {
+        damage::check_state(data_dir, &state, log)?;
+    }
+    // The state may be ahead of the log only right after a snapshot was installed, before the log was purged.
+    let (applied, _) = state.position().map_err(StateError::from)?;
+    let installed = state.current_snapshot().and_then(|snapshot| snapshot.meta().last_log_id);
+    let last = log.last_log_id();
+    match applied {
+        Some(applied) if Some(applied) > last && Some(applied) > installed => {
+            Err(StoreError::LogBehindState { applied, last })
+        }
+        Some(_) | None => Ok(state),
+    }
+}
+
+/// The simulation's databases are in memory, where nothing damages them.
+fn has_files(engines: &dyn Engines) -> bool {
+    engines.waiting() == Waiting::Threads
 }
 
 impl StateOptions {

@@ -3,7 +3,7 @@
 //! An entry under `e` and its index, in big endian, so that the keys' order is the log's; the vote, the
 //! committed and the purged position under `m`. Each entry is preceded by a checksum over its index and bytes. The database
 //! drops what follows a torn record in its write-ahead log, which is right for what was never synced; a hole or a wrong
-//! checksum before that means that acknowledged entries are gone, and then this node must not start.
+//! checksum before that means that acknowledged entries are gone, and so does a log that ends before its sync record.
 
 use std::sync::Arc;
 
@@ -12,9 +12,13 @@ use bytes::Bytes;
 use super::super::encoding::{self, EncodingError};
 use super::super::engine::{Change, DiskUsage, EngineError, LogEngine};
 use super::super::types::{Entry, LogId, Vote};
+use super::synced::Synced;
 
 /// A record's checksum.
 const CRC_BYTES: usize = 4;
+
+/// The value of [`key::OPENED`] while the sync record follows the log. Older releases, which keep no record, empty it.
+const RECORDED: &[u8] = b"recorded";
 
 mod key {
     pub(super) const VOTE: &[u8] = b"mv";
@@ -56,6 +60,12 @@ pub enum LogError {
     PurgeBeyondState { index: u64, durable: Option<u64> },
     #[error("the log's thread could not be started: {0}")]
     Thread(std::io::Error),
+    #[error("the log has lost synced entries: it was synced up to entry {index}, which is missing")]
+    LostEntries { index: u64 },
+    #[error("the log has lost its vote: it was synced in term {synced}, and is in term {found}")]
+    LostVote { synced: u64, found: u64 },
+    #[error("the log's sync record failed: {0}")]
+    Record(std::io::Error),
 }
 
 impl From<LogError> for std::io::Error {
@@ -150,9 +160,16 @@ impl LogDisk {
         let disk = LogDisk { engine };
         let found = disk.verify()?;
         // Recovery has written what it found to tables; a synced write proves that the new write-ahead log works.
-        disk.engine.write(&[Change::Put(key::OPENED, b"")])?;
+        let opened = disk.engine.get(key::OPENED)?.unwrap_or_default();
+        disk.engine.write(&[Change::Put(key::OPENED, &opened)])?;
         disk.sync()?;
         Ok((disk, found))
+    }
+
+    /// Notes durably that the sync record follows this log from now on.
+    pub(super) fn mark_recorded(&self) -> Result<(), LogError> {
+        self.engine.write(&[Change::Put(key::OPENED, RECORDED)])?;
+        self.sync()
     }
 
     fn verify(&self) -> Result<Found, LogError> {
@@ -230,6 +247,55 @@ impl LogDisk {
             Ok((key::index_of(&key).ok_or(LogError::ForeignKey)?, value))
         })
     }
+}
+
+/// Checks that a log has the term and the last entry of its sync record. Opening it later finds any hole before that entry.
+pub(in super::super) fn check(engine: Arc<dyn LogEngine>, synced: Synced) -> Result<(), LogError> {
+    let disk = LogDisk { engine };
+    let term = disk.mark(key::VOTE, "vote", encoding::decode_vote)?.map_or(0, |vote| vote.leader_id.term);
+    if term < synced.term {
+        return Err(LogError::LostVote { synced: synced.term, found: term });
+    }
+    let Some(last) = synced.last else { return Ok(()) };
+    let purged = disk.mark(key::PURGED, "purged position", encoding::decode_log_id)?;
+    if purged.is_some_and(|purged| purged.index >= last.index) {
+        return Ok(());
+    }
+    let found = disk.read(last.index, last.index + 1, usize::MAX)?;
+    // An older release truncates the log without lowering the record, but only for a leader of a later term.
+    let is_record_stale = disk.engine.get(key::OPENED)?.is_some_and(|opened| opened.is_empty());
+    let may_be_truncated = is_record_stale && term > last.leader_id.term;
+    if may_be_truncated || found.first().is_some_and(|entry| entry.log_id == last) {
+        return Ok(());
+    }
+    Err(LogError::LostEntries { index: last.index })
+}
+
+/// The next intact entries that follow `previous` without a gap, from a log that may be damaged.
+#[cfg(feature = "server")]
+pub(in super::super) fn readable_after(
+    engine: &Arc<dyn LogEngine>,
+    mut previous: Option<LogId>,
+) -> Vec<Entry> {
+    let disk = LogDisk { engine: Arc::clone(engine) };
+    let from = previous.map_or(0, |previous| previous.index + 1);
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    // Below the purged position there may be outdated versions of entries.
+    let purged = disk.mark(key::PURGED, "purged position", encoding::decode_log_id).ok().flatten();
+    if purged.is_some_and(|purged| purged.index >= from) {
+        return entries;
+    }
+    for (expected, (index, record)) in (from..).zip(disk.records(from, u64::MAX).map_while(Result::ok)) {
+        bytes += record.len();
+        let follows = |entry: &Entry| index == expected && Some(entry.log_id) > previous;
+        let Some(entry) = decode(index, record).ok().filter(follows) else { break };
+        previous = Some(entry.log_id);
+        entries.push(entry);
+        if bytes >= super::READ_BYTES_MAX {
+            break;
+        }
+    }
+    entries
 }
 
 /// An entry as its record: checksum, then bytes.

@@ -6,6 +6,7 @@
 
 mod disk;
 mod flushed;
+mod synced;
 mod tail;
 mod writer;
 
@@ -25,7 +26,13 @@ use tokio::sync::oneshot;
 pub use disk::LogError;
 pub use flushed::FlushedIndex;
 
+pub(super) use disk::check;
+#[cfg(feature = "server")]
+pub(super) use disk::readable_after;
+pub(super) use synced::Synced;
+
 use self::disk::{LogDisk, Step};
+use self::synced::SyncRecord;
 use self::tail::Tail;
 use self::writer::{QUEUE_BYTES_MAX, Then, Writer};
 use super::engine::{DiskUsage, LogEngine};
@@ -122,6 +129,14 @@ impl LogStore {
         let (memory, appended_bytes) = (RwLock::new(memory), AtomicU64::new(0));
         let inner = Inner { writer, disk, memory, flushed, state, on_fatal, appended_bytes };
         Ok(LogStore { inner: Arc::new(inner) })
+    }
+
+    /// Writes the sync record at `path` and keeps it up to date. Call it before anything changes the log.
+    pub(super) fn keep_sync_record(&self, path: &std::path::Path) -> Result<(), LogError> {
+        let term = self.inner.memory.read().vote.map_or(0, |vote| vote.leader_id.term);
+        let record = SyncRecord::create(path, Synced { term, last: self.last_log_id() });
+        self.inner.writer.keep(record.map_err(LogError::Record)?);
+        self.inner.disk.mark_recorded()
     }
 
     /// The vote that was given last. The simulation watches that none is taken back.
@@ -401,7 +416,7 @@ impl RaftLogStorage<Types> for LogStore {
             return Ok(());
         }
         let (done, synced) = oneshot::channel();
-        self.inner.writer.write(vec![Step::vote(vote)], Then::Voted(done));
+        self.inner.writer.write(vec![Step::vote(vote)], Then::Voted { term: vote.leader_id.term, done });
         synced.await.map_err(|_| io::Error::other("the log's thread is gone"))??;
         failpoint!("vote::after_save");
         self.inner.memory.write().vote = Some(*vote);
@@ -426,12 +441,13 @@ impl RaftLogStorage<Types> for LogStore {
         let entries: Vec<Entry> = entries.into_iter().collect();
         let records: Vec<_> = entries.iter().map(|entry| (entry.log_id.index, disk::encode(entry))).collect();
         let bytes = records.iter().map(|(_, record)| record.len()).sum();
+        let last = entries.last().map(|entry| entry.log_id);
         let room = self.inner.writer.room(bytes).await;
         failpoint!("log::before_append");
         self.inner.checked(self.inner.append(entries, &records))?;
         failpoint!("log::after_append");
         self.inner.appended_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        let (last, epoch) = (records.last().map(|(index, _)| *index), self.inner.flushed.epoch());
+        let epoch = self.inner.flushed.epoch();
         let steps = records.into_iter().map(|(index, record)| Step::entry(index, record)).collect();
         self.inner.writer.write(steps, Then::Appended { last, epoch, room, done: callback });
         Ok(())
@@ -440,7 +456,7 @@ impl RaftLogStorage<Types> for LogStore {
     /// Not waited for: whatever is appended next comes after it on disk.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         failpoint!("log::before_truncate");
-        self.inner.writer.write(vec![self.inner.cut(last_log_id)], Then::Nothing);
+        self.inner.writer.write(vec![self.inner.cut(last_log_id)], Then::TruncatedAfter(last_log_id));
         Ok(())
     }
 
@@ -452,7 +468,7 @@ impl RaftLogStorage<Types> for LogStore {
             failpoint!("log::after_purge");
             disk.drop_purged_files(log_id.index);
         };
-        self.inner.writer.write(steps, Then::Chore(Box::new(chore)));
+        self.inner.writer.write(steps, Then::Purged { upto: log_id, chore: Box::new(chore) });
         Ok(())
     }
 }

@@ -20,9 +20,10 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 
 use super::super::engine::SyncTask;
 use super::super::fatal::OnFatal;
-use super::super::types::Types;
+use super::super::types::{LogId, Types};
 use super::disk::{LogDisk, Step};
 use super::flushed::FlushedIndex;
+use super::synced::{Event, SyncRecord};
 use crate::failpoint::failpoint;
 use crate::planted::{self, Bug};
 
@@ -38,15 +39,32 @@ pub(super) type SyncFn = Box<dyn Fn(&LogDisk) -> Result<(), String> + Send>;
 pub(super) enum Then {
     /// Entries up to `last`, appended in `epoch`, are acknowledged.
     Appended {
-        last: Option<u64>,
+        last: Option<LogId>,
         epoch: u64,
         room: u32,
         done: openraft::storage::IOFlushed<Types>,
     },
-    Voted(oneshot::Sender<io::Result<()>>),
-    /// More work on the disk.
-    Chore(Box<dyn FnOnce() + Send>),
-    Nothing,
+    Voted {
+        term: u64,
+        done: oneshot::Sender<io::Result<()>>,
+    },
+    /// `chore` is more work on the disk.
+    Purged {
+        upto: LogId,
+        chore: Box<dyn FnOnce() + Send>,
+    },
+    TruncatedAfter(Option<LogId>),
+}
+
+impl Then {
+    fn event(&self) -> Option<Event> {
+        match self {
+            Then::Appended { last, .. } => last.map(Event::Appended),
+            Then::Voted { term, .. } => Some(Event::Voted { term: *term }),
+            Then::Purged { upto, .. } => Some(Event::Purged(*upto)),
+            Then::TruncatedAfter(last) => Some(Event::TruncatedAfter(*last)),
+        }
+    }
 }
 
 /// The queue's sending end. Dropping it writes and syncs what is queued and joins the thread.
@@ -62,6 +80,7 @@ struct Shared {
     bell: Notify,
     room: Semaphore,
     syncs: AtomicU64,
+    record: Mutex<Option<SyncRecord>>,
 }
 
 #[derive(Default)]
@@ -121,6 +140,11 @@ impl Writer {
         let shared = Arc::clone(&worker.shared);
         tokio::spawn(worker.run_as_task(sync));
         Writer { shared, thread: None }
+    }
+
+    /// Updates `record` with every batch from now on.
+    pub(super) fn keep(&self, record: SyncRecord) {
+        *self.shared.record.lock() = Some(record);
     }
 
     /// Waits until `bytes` more may be queued. What it gives goes into [`Then::Appended`].
@@ -188,6 +212,7 @@ impl Worker {
             bell: Notify::new(),
             room: Semaphore::new(QUEUE_BYTES_MAX / ROOM_UNIT),
             syncs: AtomicU64::new(0),
+            record: Mutex::default(),
         });
         let (disk, flushed, on_fatal) = (Arc::clone(disk), Arc::clone(flushed), Arc::clone(on_fatal));
         Worker { shared, disk, flushed, on_fatal, failed: None }
@@ -195,12 +220,15 @@ impl Worker {
 
     fn run(mut self, sync: &SyncFn) {
         while let Some(batch) = self.next() {
+            let events: Vec<Event> = batch.thens.iter().filter_map(Then::event).collect();
+            self.update_record(|record| record.lower(&events));
             self.write(&batch.steps);
             if self.syncs() {
                 failpoint!("log::before_sync");
                 let result = sync(&self.disk);
                 self.synced(result);
                 failpoint!("log::after_sync");
+                self.update_record(|record| record.raise(&events));
             }
             batch.thens.into_iter().for_each(|then| self.complete(then));
             failpoint!("log::after_ack");
@@ -245,6 +273,16 @@ impl Worker {
         }
     }
 
+    fn update_record(&mut self, update: impl FnOnce(&mut SyncRecord) -> io::Result<()>) {
+        if self.failed.is_some() {
+            return;
+        }
+        let updated = self.shared.record.lock().as_mut().map(update);
+        if let Some(Err(error)) = updated {
+            self.fail(format!("the log's sync record could not be written: {error}"));
+        }
+    }
+
     /// Whether what was written is to be synced.
     fn syncs(&self) -> bool {
         self.failed.is_none() && !planted::is(Bug::LogNotSynced)
@@ -267,17 +305,17 @@ impl Worker {
         match then {
             Then::Appended { last, epoch, room, done } => {
                 if let (Ok(()), Some(last)) = (&result, last) {
-                    self.flushed.synced(last, epoch);
+                    self.flushed.synced(last.index, epoch);
                 }
                 self.shared.room.add_permits(room as usize);
                 done.io_completed(result);
             }
-            Then::Voted(done) => {
+            Then::Voted { done, .. } => {
                 // The vote's caller may be gone with its raft; the vote is durable all the same.
                 let _ = done.send(result);
             }
-            Then::Chore(chore) => chore(),
-            Then::Nothing => {}
+            Then::Purged { chore, .. } => chore(),
+            Then::TruncatedAfter(_) => {}
         }
     }
 }

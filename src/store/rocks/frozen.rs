@@ -6,11 +6,12 @@ use std::sync::Arc;
 use rocksdb::{IteratorMode, ReadOptions, Snapshot};
 
 use super::many::get_many;
-use super::{failed, range, raw_rows};
+use super::{Corruption, failed, range, raw_rows};
 use crate::machine::{Base, BaseError, RawRow};
 
 pub(super) struct Frozen<'a> {
     pub(super) rows: Snapshot<'a>,
+    pub(super) corruption: &'a Corruption,
     pub(super) _reader: Arc<()>,
 }
 
@@ -28,17 +29,17 @@ impl Frozen<'_> {
         let mut options: ReadOptions = range(from, to);
         // Lists are long: what they read must not push out what writers look for.
         options.fill_cache(false);
-        raw_rows(self.rows.iterator_opt(mode, options), limit)
+        self.corruption.watch(raw_rows(self.rows.iterator_opt(mode, options), limit))
     }
 }
 
 impl Base for Frozen<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
-        self.rows.get(key).map_err(failed)
+        self.corruption.watch(self.rows.get(key).map_err(failed))
     }
 
     fn get_many(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, BaseError> {
-        get_many(&self.rows, &keys).map_err(failed)
+        self.corruption.watch(get_many(&self.rows, &keys).map_err(failed))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {

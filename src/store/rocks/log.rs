@@ -14,7 +14,7 @@ use rocksdb::{
     DB, DBCompressionType, DBRecoveryMode, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
 };
 
-use super::{MANIFEST_BYTES_MAX, ONE_TABLE_A_FILE, files, usage};
+use super::{MANIFEST_BYTES_MAX, ONE_TABLE_A_FILE, files, headers, usage};
 use crate::process::FileShares;
 use crate::store::engine::{Change, DiskUsage, EngineError, LogEngine, Records};
 
@@ -35,7 +35,16 @@ pub(super) struct RocksLog {
 
 impl RocksLog {
     pub(super) fn open(dir: &Path) -> Result<RocksLog, EngineError> {
+        prepare(dir)?;
         Ok(RocksLog { db: Arc::new(DB::open(&options(), dir).map_err(failed)?), remover: Mutex::default() })
+    }
+
+    pub(super) fn open_for_reading(dir: &Path) -> Result<RocksLog, EngineError> {
+        prepare(dir)?;
+        let mut options = options();
+        options.create_if_missing(false);
+        let db = DB::open_for_read_only(&options, dir, false).map_err(failed)?;
+        Ok(RocksLog { db: Arc::new(db), remover: Mutex::default() })
     }
 
     fn wait_for_remover(&self) {
@@ -105,6 +114,19 @@ impl fmt::Debug for RocksLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("RocksLog").field(&self.db.path()).finish()
     }
+}
+
+/// Writes a new manifest for the files in `dir`. Entries may be missing afterwards.
+pub(in super::super) fn reconstruct_log(dir: &Path) -> Result<(), EngineError> {
+    prepare(dir)?;
+    let mut options = options();
+    // RocksDB's repair does not register blob files.
+    options.set_enable_blob_files(false);
+    DB::repair(&options, dir).map_err(failed)
+}
+
+fn prepare(dir: &Path) -> Result<(), EngineError> {
+    headers::invalidate_recycled(dir).map_err(|error| EngineError(format!("{}: {error}", dir.display())))
 }
 
 fn failed(error: rocksdb::Error) -> EngineError {

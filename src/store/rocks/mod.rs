@@ -6,6 +6,7 @@
 
 mod frozen;
 mod gone;
+mod headers;
 mod load;
 mod log;
 mod many;
@@ -13,15 +14,16 @@ mod tables;
 
 use std::fmt;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    BlockBasedOptions, Cache, DB, DBCompressionType, DBIterator, DBRawIterator, FlushOptions, IteratorMode,
-    LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
+    BlockBasedOptions, Cache, DB, DBCompressionType, DBIterator, DBRawIterator, DBRecoveryMode, FlushOptions,
+    IteratorMode, LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 
+use super::damage::reports_corruption;
 use super::engine::{DiskUsage, EngineError, Engines, LogEngine, StateEngine, Waiting};
 use super::files::OwnedDir;
 use crate::machine::{Base, BaseError, Layer, RawRow, Told};
@@ -30,6 +32,7 @@ use crate::process::FileShares;
 use frozen::Frozen;
 use gone::Gone;
 use log::RocksLog;
+pub(super) use log::reconstruct_log;
 use many::get_many;
 use tables::Incoming;
 
@@ -55,6 +58,10 @@ pub struct RocksEngines;
 impl Engines for RocksEngines {
     fn open_log(&self, dir: &Path) -> Result<Arc<dyn LogEngine>, EngineError> {
         Ok(Arc::new(RocksLog::open(dir)?))
+    }
+
+    fn read_log(&self, dir: &Path) -> Result<Arc<dyn LogEngine>, EngineError> {
+        Ok(Arc::new(RocksLog::open_for_reading(dir)?))
     }
 
     fn open_state(&self, dir: &Path) -> Result<Arc<dyn StateEngine>, BaseError> {
@@ -109,7 +116,23 @@ pub struct RocksBase {
     gone: Mutex<Gone>,
     /// Shared with whoever reads the rows of an earlier moment.
     readers: Arc<()>,
+    corruption: Corruption,
     dir: OwnedDir,
+}
+
+/// The first corruption that a read has found. The read itself only fails one request.
+#[derive(Debug, Default)]
+struct Corruption(OnceLock<BaseError>);
+
+impl Corruption {
+    fn watch<T>(&self, read: Result<T, BaseError>) -> Result<T, BaseError> {
+        if let Err(error @ BaseError::Storage(message)) = &read
+            && reports_corruption(message)
+        {
+            self.0.get_or_init(|| error.clone());
+        }
+        read
+    }
 }
 
 impl RocksBase {
@@ -117,6 +140,8 @@ impl RocksBase {
     /// If the database cannot be opened or created.
     pub fn open(dir: &Path) -> Result<RocksBase, BaseError> {
         let (options, incoming) = (options(), Incoming::below(dir));
+        headers::invalidate_recycled(dir)
+            .map_err(|error| BaseError::Storage(format!("{}: {error}", dir.display())))?;
         let db = DB::open(&options, dir).map_err(failed)?;
         incoming.clear();
         Ok(RocksBase::of(db, options, incoming, dir))
@@ -133,7 +158,16 @@ impl RocksBase {
     fn of(db: DB, options: Options, incoming: Incoming, dir: &Path) -> RocksBase {
         let (reading, incoming) = (ReadOptions::default(), Mutex::new(incoming));
         let (readers, dir) = (Arc::default(), OwnedDir::kept(dir.to_owned()));
-        RocksBase { db, options, reading, incoming, gone: Mutex::default(), readers, dir }
+        RocksBase {
+            db,
+            options,
+            reading,
+            incoming,
+            gone: Mutex::default(),
+            readers,
+            corruption: Corruption::default(),
+            dir,
+        }
     }
 
     /// Gives back the files of which nothing is left since a layer came; what it cannot now goes with the next one.
@@ -171,7 +205,7 @@ impl RocksBase {
         if from >= to {
             return Ok(Vec::new());
         }
-        raw_rows(self.db.iterator_opt(mode, range(from, to)), limit)
+        self.corruption.watch(raw_rows(self.db.iterator_opt(mode, range(from, to)), limit))
     }
 
     fn write_batch(&self, batch: WriteBatch) -> Result<(), BaseError> {
@@ -232,6 +266,10 @@ impl StateEngine for RocksBase {
         usage(&self.db)
     }
 
+    fn check_reads(&self) -> Result<(), BaseError> {
+        self.corruption.0.get().cloned().map_or(Ok(()), Err)
+    }
+
     fn let_go(&self) {
         self.dir.let_go();
     }
@@ -243,11 +281,11 @@ impl StateEngine for RocksBase {
 
 impl Base for RocksBase {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
-        self.db.get_opt(key, &self.reading).map_err(failed)
+        self.corruption.watch(self.db.get_opt(key, &self.reading).map_err(failed))
     }
 
     fn get_many(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, BaseError> {
-        get_many(&(&self.db, &self.reading), &keys).map_err(failed)
+        self.corruption.watch(get_many(&(&self.db, &self.reading), &keys).map_err(failed))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
@@ -260,7 +298,7 @@ impl Base for RocksBase {
         // Nobody asks for all of them again soon.
         options.fill_cache(false);
         options.set_readahead_size(READ_AHEAD_BYTES);
-        tell_rows(self.db.raw_iterator_opt(options), from, usize::MAX, tell)
+        self.corruption.watch(tell_rows(self.db.raw_iterator_opt(options), from, usize::MAX, tell))
     }
 
     fn some(&self, from: &[u8], to: &[u8], limit: usize, tell: &mut Told<'_>) -> Result<(), BaseError> {
@@ -270,7 +308,7 @@ impl Base for RocksBase {
         let mut options = range(from, to);
         // They are about to be forgotten, and would push out of the cache what is still wanted.
         options.fill_cache(false);
-        tell_rows(self.db.raw_iterator_opt(options), from, limit, tell)
+        self.corruption.watch(tell_rows(self.db.raw_iterator_opt(options), from, limit, tell))
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
@@ -280,7 +318,7 @@ impl Base for RocksBase {
     fn frozen(&self) -> Arc<dyn Base + '_> {
         // First: who gives files back sees it, or its snapshot has nothing of them.
         let reader = Arc::clone(&self.readers);
-        Arc::new(Frozen { rows: self.db.snapshot(), _reader: reader })
+        Arc::new(Frozen { rows: self.db.snapshot(), corruption: &self.corruption, _reader: reader })
     }
 }
 
@@ -370,6 +408,8 @@ fn options() -> Options {
     options.set_advise_random_on_open(false);
     options.set_max_open_files(files(FileShares::now().state));
     options.set_max_manifest_file_size(MANIFEST_BYTES_MAX);
+    // A broken record in the write-ahead log must not pass for its end: deleted rows would come back. The state is rebuilt instead.
+    options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Error);
     options.get_options_from_string(ONE_TABLE_A_FILE).expect("an option of this version of RocksDB")

@@ -84,14 +84,16 @@ impl Manifest {
             .map_err(|problem| io::Error::new(io::ErrorKind::InvalidData, problem))
     }
 
-    /// Whether all files are there with their sizes; their content was checked when they were written.
-    pub(super) fn check_sizes(&self, dir: &Path) -> io::Result<()> {
+    /// Checks that all files are there with their sizes and checksums.
+    pub(super) fn verify(&self, dir: &Path) -> io::Result<()> {
         for file in &self.files {
-            let is = fs::metadata(dir.join(&file.name))?.len();
-            if is != file.bytes {
-                let problem = format!("{} has {is} bytes instead of {}", file.name, file.bytes);
-                return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
-            }
+            let path = dir.join(&file.name);
+            let problem = match fs::metadata(&path)?.len() {
+                is if is != file.bytes => format!("{} has {is} bytes instead of {}", file.name, file.bytes),
+                _ if checksum(&path)? != file.crc => format!("{} has the wrong checksum", file.name),
+                _ => continue,
+            };
+            return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
         }
         Ok(())
     }

@@ -6,15 +6,18 @@
 mod manifest;
 mod transfer;
 
+use std::fmt;
 use std::fs;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 pub use transfer::{CHUNK_BYTES_MAX, SnapshotChunk, SnapshotReader, SnapshotReceiver, TransferError};
 
 pub(super) use manifest::{FileEntry, MANIFEST, Manifest};
 
+use super::engine::Engines;
+use super::fatal::OnFatal;
 use super::files::{self, OwnedDir};
 use super::types::SnapshotMeta;
 
@@ -28,6 +31,19 @@ pub struct SnapshotData {
 struct Inner {
     dir: OwnedDir,
     manifest: Manifest,
+    guard: OnceLock<Guard>,
+}
+
+/// What a node's own snapshot needs to check itself while it is sent.
+struct Guard {
+    engines: Arc<dyn Engines>,
+    on_fatal: OnFatal,
+}
+
+impl fmt::Debug for Guard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Guard").finish_non_exhaustive()
+    }
 }
 
 impl SnapshotData {
@@ -54,21 +70,47 @@ impl SnapshotData {
     }
 
     pub(super) fn new(dir: OwnedDir, manifest: Manifest) -> SnapshotData {
-        SnapshotData { inner: Arc::new(Inner { dir, manifest }) }
+        SnapshotData { inner: Arc::new(Inner { dir, manifest, guard: OnceLock::new() }) }
     }
 
-    /// Opens a snapshot that was completed earlier; `None` if it is not whole.
-    pub(super) fn load(path: &Path) -> Option<SnapshotData> {
-        let manifest = Manifest::read(path).and_then(|manifest| {
-            manifest.check_sizes(path)?;
-            Ok(manifest)
-        });
-        match manifest {
-            Ok(manifest) => Some(SnapshotData::new(OwnedDir::kept(path.to_owned()), manifest)),
-            Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "a snapshot is not whole and is dropped");
-                None
+    /// Opens a snapshot that was completed earlier, and verifies its files.
+    pub(super) fn load(path: &Path) -> io::Result<SnapshotData> {
+        let manifest = Manifest::read(path)?;
+        manifest.verify(path)?;
+        Ok(SnapshotData::new(OwnedDir::kept(path.to_owned()), manifest))
+    }
+
+    /// From now on, damage that is found while the snapshot is sent stops the node.
+    pub(super) fn guard(&self, engines: &Arc<dyn Engines>, on_fatal: &OnFatal) {
+        if super::has_files(&**engines) {
+            self.inner
+                .guard
+                .get_or_init(|| Guard { engines: Arc::clone(engines), on_fatal: Arc::clone(on_fatal) });
+        }
+    }
+
+    /// Checks the files and the rows. The checksum of a file does not show damage from before the snapshot was taken.
+    fn verify(&self) -> io::Result<()> {
+        let Some(guard) = self.inner.guard.get() else { return Ok(()) };
+        if Manifest::read(self.path())? != self.inner.manifest {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "its manifest has changed"));
+        }
+        self.inner.manifest.verify(self.path())?;
+        let read = guard.engines.read_state(self.path()).and_then(|base| super::damage::read_all(&*base));
+        read.map_err(|error| match super::damage::reports_corruption(&error.to_string()) {
+            true => io::Error::new(io::ErrorKind::InvalidData, error),
+            false => io::Error::other(error),
+        })
+    }
+
+    /// Stops the node if `error` is damage, because the snapshot would be sent in vain again and again. The next start drops it.
+    fn report(&self, error: &io::Error) {
+        let is_damage = matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound);
+        if let Some(guard) = self.inner.guard.get().filter(|_| is_damage) {
+            if let Err(error) = files::if_present(fs::remove_file(self.path().join(MANIFEST))) {
+                tracing::error!(%error, "a damaged snapshot could not be invalidated");
             }
+            (guard.on_fatal)(&format!("snapshot {} is damaged: {error}", self.path().display()));
         }
     }
 

@@ -109,7 +109,8 @@ impl SnapshotReader {
         }
         match self.names.next() {
             Some(name) => self.begin(name),
-            None => Ok(self.end()),
+            // Last, so that attempts to reach a node that is down do not pay for it.
+            None => self.data.verify().map(|()| self.end()),
         }
     }
 
@@ -138,7 +139,7 @@ impl Iterator for SnapshotReader {
         if self.ended {
             return None;
         }
-        let chunk = self.read();
+        let chunk = self.read().inspect_err(|error| self.data.report(error));
         self.ended |= chunk.is_err();
         Some(chunk)
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::super::blocking::{blocking, blocking_in_place};
 use super::super::engine::Engines;
 use super::super::log::LogStore;
-use super::super::types::{LogId, Membership};
+use super::super::types::{Entry, LogId, Membership};
 use super::place::{Opened, Place};
 use super::{State, StateError, marks, skip};
 use crate::machine::{BaseError, Inventory, Machine, RawRow, Tally};
@@ -24,6 +24,14 @@ impl State {
             if entries.is_empty() {
                 break;
             }
+        }
+        Ok(())
+    }
+
+    /// Applies entries that follow the last applied one.
+    pub(in super::super) async fn apply_all(&self, entries: &[Entry]) -> Result<(), StateError> {
+        for entry in entries {
+            self.apply(entry).await?;
         }
         Ok(())
     }

@@ -19,6 +19,12 @@ impl DurableIndex {
         self.next.load(Ordering::Acquire).checked_sub(1)
     }
 
+    /// Starts again at "none", for a state that replaces a damaged one before the node runs.
+    #[cfg(feature = "server")]
+    pub(in super::super) fn reset(&self) {
+        self.next.store(0, Ordering::Release);
+    }
+
     pub(super) fn raise(&self, index: u64) {
         self.next.fetch_max(index.saturating_add(1), Ordering::AcqRel);
     }

@@ -253,16 +253,16 @@ impl Shared {
         (old_base, old_machine)
     }
 
-    /// Notes how far flushes in the background have come.
+    /// Notes how far flushes in the background have come, and stops the node if a read has found corruption.
     pub(super) fn look_at_flush(&self) {
         let mut target = self.target.lock();
-        let ended = target.see_flush_end(&self.durable);
+        let ended = target.see_flush_end(&self.durable).and_then(|()| target.base.check_reads());
         self.check(&mut target, ended);
     }
 
     fn check(&self, target: &mut Target, result: Result<(), BaseError>) {
         if let Err(error) = result {
-            (self.on_fatal)(&format!("the state could not be written: {error}"));
+            (self.on_fatal)(&format!("the state's database failed: {error}"));
             target.failed = Some(error);
             self.stop();
         }

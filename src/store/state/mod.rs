@@ -45,6 +45,8 @@ pub use feed::{AppliedEntry, AppliedOutcome};
 pub use flusher::FlushPolicy;
 pub use openraft_port::{SnapshotBuilder, StateMachine};
 pub use pace::Pace;
+#[cfg(feature = "server")]
+pub(super) use place::discard_tables;
 
 use self::cataloguer::Cataloguer;
 use self::feed::AppliedFeed;
@@ -78,6 +80,8 @@ pub enum StateError {
     Base(#[from] BaseError),
     #[error("the state's directory has {0} but no CURRENT to say which generation is in use")]
     NoCurrent(String),
+    #[error("the state's CURRENT names {0:?}, which is not one of its generations")]
+    NoGeneration(String),
     #[error("the snapshot is not at the position that it claims")]
     Position,
 }
@@ -106,6 +110,8 @@ struct Inner {
     engines: Arc<dyn Engines>,
     place: Place,
     current_snapshot: Mutex<Option<SnapshotData>>,
+    /// Why the newest snapshot was dropped when the state was opened.
+    dropped_snapshot: Option<String>,
     /// Held while a snapshot is built or installed.
     snapshot_work: Mutex<()>,
     on_applied: OnApplied,
@@ -130,7 +136,10 @@ impl State {
         durable: Arc<DurableIndex>,
         options: StateOptions,
     ) -> Result<State, StateError> {
-        let Opened { place, base, snapshot } = Place::open(dir, &*engines)?;
+        let Opened { place, base, snapshot, dropped_snapshot } = Place::open(dir, &*engines)?;
+        if let Some(snapshot) = &snapshot {
+            snapshot.guard(&engines, &options.on_fatal);
+        }
         if let (Some(applied), _) = marks::read(&*base)? {
             durable.raise(applied.index);
         }
@@ -146,6 +155,7 @@ impl State {
             engines,
             place,
             current_snapshot: Mutex::new(snapshot),
+            dropped_snapshot,
             snapshot_work: Mutex::new(()),
             on_applied: options.on_applied,
             on_level: options.on_level,
@@ -214,6 +224,19 @@ impl State {
 
     pub fn current_snapshot(&self) -> Option<SnapshotData> {
         self.inner.current_snapshot.lock().clone()
+    }
+
+    pub(super) fn dropped_snapshot(&self) -> Option<&str> {
+        self.inner.dropped_snapshot.as_deref()
+    }
+
+    /// Installs the snapshot if the tables are behind it, then verifies every row. Call it before any entry is applied.
+    pub(super) fn verify(&self) -> Result<(), StateError> {
+        let (applied, _) = self.position()?;
+        if let Some(snapshot) = self.current_snapshot().filter(|it| it.meta().last_log_id > applied) {
+            self.install(snapshot.meta(), &snapshot)?;
+        }
+        Ok(super::damage::read_all(&*self.inner.shared.base().as_base())?)
     }
 
     /// What openraft drives.

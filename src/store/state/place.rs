@@ -25,6 +25,8 @@ pub(super) struct Opened {
     pub(super) place: Place,
     pub(super) base: Arc<dyn StateEngine>,
     pub(super) snapshot: Option<SnapshotData>,
+    /// What is wrong with the newest snapshot, if anything.
+    pub(super) dropped_snapshot: Option<String>,
 }
 
 /// What a directory within is for.
@@ -51,13 +53,10 @@ impl Role {
 impl Place {
     /// Opens the generation in use and the newest whole snapshot, and removes everything else.
     pub(super) fn open(dir: &Path, engines: &dyn Engines) -> Result<Opened, StateError> {
-        fs::create_dir_all(dir)?;
-        let names = files::names(dir)?;
-        let next = AtomicU64::new(names.iter().filter_map(|name| number(name)).max().unwrap_or(0) + 1);
-        let place = Place { dir: dir.to_owned(), next };
+        let (place, names) = Place::list(dir)?;
         let current = place.current(&names)?;
         let base = engines.open_state(&dir.join(&current))?;
-        let snapshot = place.newest_snapshot(&names);
+        let (snapshot, dropped_snapshot) = place.newest_snapshot(&names);
         let kept = snapshot.as_ref().map(|snapshot| snapshot.path().to_owned());
         for name in names.iter().filter(|name| number(name).is_some() && **name != current) {
             let path = dir.join(name);
@@ -65,7 +64,14 @@ impl Place {
                 files::remove_dir(&path);
             }
         }
-        Ok(Opened { place, base, snapshot })
+        Ok(Opened { place, base, snapshot, dropped_snapshot })
+    }
+
+    fn list(dir: &Path) -> io::Result<(Place, Vec<String>)> {
+        fs::create_dir_all(dir)?;
+        let names = files::names(dir)?;
+        let next = AtomicU64::new(names.iter().filter_map(|name| number(name)).max().unwrap_or(0) + 1);
+        Ok((Place { dir: dir.to_owned(), next }, names))
     }
 
     /// A path that nothing has.
@@ -91,7 +97,13 @@ impl Place {
     /// The generation in use. It is named before it is made, so a directory without `CURRENT` is new, or was tampered with.
     fn current(&self, names: &[String]) -> Result<String, StateError> {
         if names.iter().any(|name| name == CURRENT) {
-            return Ok(fs::read_to_string(self.dir.join(CURRENT))?.trim_end().to_owned());
+            let current = String::from_utf8_lossy(&fs::read(self.dir.join(CURRENT))?).trim_end().to_owned();
+            let is_generation = current.starts_with(Role::Generation.prefix()) && number(&current).is_some();
+            let is_first = names.iter().all(|name| number(name).is_none());
+            if is_generation && (is_first || names.contains(&current)) {
+                return Ok(current);
+            }
+            return Err(StateError::NoGeneration(current));
         }
         if let Some(name) = names.iter().find(|name| number(name).is_some()) {
             return Err(StateError::NoCurrent(name.clone()));
@@ -101,13 +113,39 @@ impl Place {
         Ok(generation.file_name().expect("a fresh path has a name").to_string_lossy().into_owned())
     }
 
-    fn newest_snapshot(&self, names: &[String]) -> Option<SnapshotData> {
+    /// The newest intact snapshot, and what is wrong with a newer one. An older one may be half removed, which is no damage.
+    fn newest_snapshot(&self, names: &[String]) -> (Option<SnapshotData>, Option<String>) {
         let is_snapshot =
             |name: &&String| name.starts_with(Role::Snapshot.prefix()) && number(name).is_some();
-        let snapshots = names.iter().filter(is_snapshot);
-        let whole = snapshots.filter_map(|name| SnapshotData::load(&self.dir.join(name)));
-        whole.max_by_key(|snapshot| snapshot.meta().last_log_id)
+        let mut snapshots: Vec<&String> = names.iter().filter(is_snapshot).collect();
+        snapshots.sort_by_key(|name| number(name));
+        let (mut intact, mut problem) = (Vec::new(), None);
+        for name in snapshots {
+            let loaded = SnapshotData::load(&self.dir.join(name));
+            problem = loaded.as_ref().err().map(|error| format!("{name}: {error}"));
+            intact.extend(loaded.ok());
+        }
+        (intact.into_iter().max_by_key(|snapshot| snapshot.meta().last_log_id), problem)
     }
+}
+
+/// Replaces the tables with empty ones, if an intact snapshot covers all entries up to `purged`. Returns whether it did. The
+/// snapshot and the log then rebuild them.
+#[cfg(feature = "server")]
+pub(in super::super) fn discard_tables(
+    dir: &Path,
+    purged: Option<super::super::types::LogId>,
+) -> Result<bool, StateError> {
+    let (place, names) = Place::list(dir)?;
+    let (snapshot, _) = place.newest_snapshot(&names);
+    if snapshot.and_then(|snapshot| snapshot.meta().last_log_id) < purged {
+        return Ok(false);
+    }
+    let generation = place.fresh(Role::Generation);
+    fs::create_dir(&generation)?;
+    place.set_current(&generation)?;
+    files::if_present(fs::remove_file(dir.join(super::super::damage::MARKER)))?;
+    Ok(true)
 }
 
 /// The number of a directory that is ours.

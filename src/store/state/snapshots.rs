@@ -103,6 +103,7 @@ impl Inner {
             return;
         }
         snapshot.keep();
+        snapshot.guard(&self.engines, &self.shared.on_fatal);
         let old = current.replace(snapshot.clone());
         // To remove its files takes long.
         drop(current);

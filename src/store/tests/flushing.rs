@@ -122,6 +122,10 @@ fn a_node_whose_log_lost_what_its_state_has_is_refused() {
         let mut log = LogStore::open(&log_dir, Arc::default(), options(EAGER).on_fatal).unwrap();
         append_durably(&mut log, (0..10).map(entry).collect()).await;
         drop(log);
+        let error = Store::open(dir.path(), options(EAGER)).unwrap_err();
+        assert!(error.to_string().contains("synced up to entry 49"), "{error}");
+        // The state shows it too, where there is no sync record.
+        std::fs::remove_file(dir.path().join("synced")).unwrap();
         match Store::open(dir.path(), options(EAGER)) {
             Err(StoreError::LogBehindState { applied, last }) => {
                 assert_eq!((applied, last), (log_id(1, 49), Some(log_id(1, 9))));

@@ -1,6 +1,7 @@
 //! Tests of the store as a whole: openraft's suite, SIGKILL, torn logs, snapshots; and what they share.
 
 mod crash;
+mod damage;
 mod flushing;
 mod logs;
 mod many;

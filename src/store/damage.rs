@@ -1,0 +1,132 @@
+//! Detects damaged files in a data directory. `docs/decisions/disk-damage.md` has the design.
+//!
+//! A start verifies the log, the state and the snapshot completely. Damage that is found while the node runs ends the process,
+//! and the next start deals with it. This module only detects; `repair` decides what a start does about it.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::data_dir::DataDir;
+use super::engine::Engines;
+use super::fatal::OnFatal;
+use super::log::{self, LogError, LogStore, Synced};
+use super::state::{State, StateError};
+use super::{StoreError, files};
+use crate::machine::{Base, BaseError};
+
+/// A file in `log/` or `state/` with the error that a running node found there. A compaction also reads obsolete blocks, which a
+/// start does not verify; without this file the node would start and fail on them again and again.
+pub(super) const MARKER: &str = "DAMAGED";
+
+/// RocksDB's status for a failed checksum, or a file of the wrong size.
+const CORRUPTION: &str = "Corruption: ";
+/// How RocksDB reports other missing or unintelligible files. A full disk, a denied access or a lack of file descriptors is no
+/// damage, and must not make a node give up its log.
+const UNUSABLE_FILE: [&str; 4] =
+    ["No such file or directory", "NotFound: ", "Not implemented: ", "Invalid argument: "];
+
+impl StoreError {
+    /// Whether files are damaged or missing, as opposed to a problem of the environment.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            StoreError::Log(LogError::Storage(error)) | StoreError::Engine(error) => reports_damage(&error.0),
+            StoreError::State(StateError::Base(BaseError::Storage(message))) => reports_damage(message),
+            StoreError::State(StateError::Io(error)) => error.kind() == io::ErrorKind::NotFound,
+            StoreError::Log(
+                LogError::Hole { .. }
+                | LogError::Short { .. }
+                | LogError::Damaged { .. }
+                | LogError::Mark { .. }
+                | LogError::ForeignKey
+                | LogError::LostEntries { .. }
+                | LogError::LostVote { .. },
+            )
+            | StoreError::State(
+                StateError::NoCurrent(_) | StateError::NoGeneration(_) | StateError::Position,
+            )
+            | StoreError::LogBehindState { .. }
+            | StoreError::StateBehindLog { .. }
+            | StoreError::LogMissing
+            | StoreError::Marked(_)
+            | StoreError::UnderRepair(_) => true,
+            // A row that passes its checksum and cannot be decoded is the same on every node.
+            StoreError::State(StateError::Base(BaseError::Corrupt { .. } | BaseError::Level { .. }))
+            | StoreError::Log(
+                LogError::Gap { .. }
+                | LogError::PurgeBeyondState { .. }
+                | LogError::Thread(_)
+                | LogError::Record(_),
+            )
+            | StoreError::DataDir(_) => false,
+        }
+    }
+}
+
+fn reports_damage(message: &str) -> bool {
+    reports_corruption(message) || UNUSABLE_FILE.iter().any(|status| message.contains(status))
+}
+
+pub(super) fn reports_corruption(message: &str) -> bool {
+    message.contains(CORRUPTION)
+}
+
+/// Checks that the log has everything that it had synced. It opens the database read-only, because a normal open deletes what
+/// follows a broken record.
+pub(super) fn check_log(data_dir: &DataDir, engines: &dyn Engines) -> Result<(), StoreError> {
+    let dir = data_dir.log_dir();
+    check_marker(&dir)?;
+    // The log is created before the node joins a cluster.
+    if data_dir.cluster_id().is_some() && !dir.join("CURRENT").exists() {
+        return Err(StoreError::LogMissing);
+    }
+    match Synced::read(&data_dir.sync_record()) {
+        Ok(Some(synced)) if synced != Synced::default() => Ok(log::check(engines.read_log(&dir)?, synced)?),
+        Ok(_) => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            data_dir.note_damage("the log's sync record is damaged; a start writes it again".into());
+            Ok(())
+        }
+        Err(error) => Err(LogError::Record(error).into()),
+    }
+}
+
+/// Checks every row, and that the log continues where the state ends.
+pub(super) fn check_state(data_dir: &DataDir, state: &State, log: &LogStore) -> Result<(), StoreError> {
+    check_marker(&data_dir.state_dir())?;
+    if let Some(problem) = state.dropped_snapshot() {
+        data_dir.note_damage(format!("the snapshot was damaged and is dropped: {problem}"));
+    }
+    state.verify()?;
+    let (applied, _) = state.position().map_err(StateError::from)?;
+    match log.purged_log_id() {
+        Some(purged) if Some(purged) > applied => Err(StoreError::StateBehindLog { applied, purged }),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Reads every row, which makes the database verify the checksum of every block.
+pub(super) fn read_all(base: &dyn Base) -> Result<(), BaseError> {
+    base.each(&[0], &[u8::MAX], &mut |_, _| Ok(()))
+}
+
+/// Wraps `on_fatal` so that corruption leaves a [`MARKER`] in `dir`.
+pub(super) fn marking(dir: &Path, on_fatal: &OnFatal) -> OnFatal {
+    let (marker, on_fatal) = (dir.join(MARKER), Arc::clone(on_fatal));
+    Arc::new(move |why| {
+        if reports_corruption(why)
+            && let Err(error) = files::replace_file(&marker, why.as_bytes())
+        {
+            tracing::error!(%error, "the damage could not be recorded for the next start");
+        }
+        on_fatal(why);
+    })
+}
+
+fn check_marker(dir: &Path) -> Result<(), StoreError> {
+    match fs::read(dir.join(MARKER)) {
+        Ok(why) => Err(StoreError::Marked(String::from_utf8_lossy(&why).into_owned())),
+        Err(_) => Ok(()),
+    }
+}

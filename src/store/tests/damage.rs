@@ -1,0 +1,212 @@
+//! A start tells a torn tail from damage to synced data, and rebuilds what the node's own files still have.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use openraft::RaftSnapshotBuilder;
+use openraft::storage::{RaftLogStorage, RaftStateMachine};
+use tempfile::TempDir;
+
+use super::super::engine::Change;
+use super::super::types::{Vote, log_id};
+use super::super::{DataDir, LogStore, Repair, StateOptions, Store, damage, files};
+use super::{EAGER, Told, append_durably, apply, entry, index, options, rocks, runtime};
+
+const ENTRIES: u64 = 40;
+
+/// A member of a cluster that has voted in term 1 and synced [`ENTRIES`] entries, one at a time.
+async fn member() -> (TempDir, Store) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = start(dir.path());
+    store.data_dir.join_cluster("trade").unwrap();
+    store.log.save_vote(&Vote::new(1, 1)).await.unwrap();
+    for at in 0..ENTRIES {
+        append_durably(&mut store.log, vec![entry(at)]).await;
+    }
+    (dir, store)
+}
+
+/// The same with a snapshot of all entries, and the first half of the log purged.
+async fn member_with_snapshot() -> (TempDir, Store) {
+    let (dir, mut store) = member().await;
+    apply(&store.state, (0..ENTRIES).map(entry)).await.unwrap();
+    store.state.state_machine().get_snapshot_builder().await.build_snapshot().await.unwrap();
+    store.log.purge(log_id(1, ENTRIES / 2)).await.unwrap();
+    (dir, store)
+}
+
+fn start(dir: &Path) -> Store {
+    Store::open_or_repair(dir, options(EAGER)).unwrap()
+}
+
+fn repair_after_start(dir: &Path) -> Option<Repair> {
+    start(dir).data_dir.repair()
+}
+
+/// The last name in `dir` that contains `part`.
+fn find(dir: &Path, part: &str) -> PathBuf {
+    dir.join(files::names(dir).unwrap().into_iter().rfind(|name| name.contains(part)).unwrap())
+}
+
+fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
+    let mut bytes = fs::read(path).unwrap();
+    change(&mut bytes);
+    fs::write(path, bytes).unwrap();
+}
+
+fn flip_early_bit(path: &Path) {
+    change(path, |bytes| {
+        let at = bytes.len() / 4;
+        bytes[at] ^= 1;
+    });
+}
+
+#[test]
+fn lost_synced_entries_need_a_repair_that_survives_restarts() {
+    let damages: [fn(&Path); 6] = [
+        |log| flip_early_bit(&find(log, ".log")),
+        |log| change(&find(log, ".log"), |bytes| bytes.truncate(bytes.len() - 1)),
+        |log| fs::remove_file(find(log, ".log")).unwrap(),
+        |log| fs::remove_file(find(log, "MANIFEST")).unwrap(),
+        |log| fs::remove_dir_all(log).unwrap(),
+        // The type of the second record becomes one on which RocksDB would hang.
+        |log| {
+            change(&find(log, ".log"), |bytes| {
+                let second = 7 + usize::from(bytes[4]);
+                bytes[second + 6] = 5;
+            });
+        },
+    ];
+    for (number, damage) in damages.into_iter().enumerate() {
+        let (dir, store) = runtime().block_on(member());
+        drop(store);
+        damage(&dir.path().join("log"));
+        for _ in 0..2 {
+            assert_eq!(repair_after_start(dir.path()).map(|repair| repair.term), Some(Some(1)), "{number}");
+        }
+        let node: serde_json::Value =
+            serde_json::from_slice(&fs::read(dir.path().join("node.json")).unwrap()).unwrap();
+        assert_eq!(node["format"], 1_001, "older releases must reject the directory");
+        start(dir.path()).data_dir.finish_repair().unwrap();
+        assert!(repair_after_start(dir.path()).is_none() && !dir.path().join("damaged").exists());
+    }
+}
+
+#[test]
+fn a_lost_vote_needs_a_repair_that_knows_its_term() {
+    let (dir, mut store) = runtime().block_on(member());
+    runtime().block_on(store.log.save_vote(&Vote::new(7, 2))).unwrap();
+    drop(store);
+    change(&find(&dir.path().join("log"), ".log"), |bytes| bytes.truncate(bytes.len() - 1));
+    let repair = repair_after_start(dir.path()).unwrap();
+    assert!(repair.term == Some(7) && repair.reason.contains("lost its vote"), "{repair:?}");
+}
+
+#[test]
+fn a_torn_last_write_needs_no_repair() {
+    let (dir, mut store) = runtime().block_on(member());
+    // The power fails during the next write, so the record is not raised.
+    let record = fs::read(dir.path().join("synced")).unwrap();
+    runtime().block_on(append_durably(&mut store.log, vec![entry(ENTRIES)]));
+    drop(store);
+    fs::write(dir.path().join("synced"), record).unwrap();
+    change(&find(&dir.path().join("log"), ".log"), |bytes| bytes.truncate(bytes.len() - 3));
+    let store = start(dir.path());
+    assert_eq!((store.data_dir.damage_found(), index(store.log.last_log_id())), (vec![], Some(ENTRIES - 1)));
+}
+
+#[test]
+fn a_truncation_by_a_leader_needs_no_repair() {
+    let (dir, mut store) = runtime().block_on(member());
+    runtime().block_on(store.log.truncate_after(Some(log_id(1, 9)))).unwrap();
+    drop(store);
+    let store = start(dir.path());
+    assert_eq!((store.data_dir.damage_found(), index(store.log.last_log_id())), (vec![], Some(9)));
+}
+
+#[test]
+fn an_older_release_may_truncate_the_log_in_a_later_term_only() {
+    for (term, is_damage) in [(2, false), (1, true)] {
+        let (dir, store) = runtime().block_on(member());
+        drop(store);
+        // As an older release opens the log: it empties this mark, and keeps no sync record.
+        let engine = rocks().open_log(&dir.path().join("log")).unwrap();
+        engine.write(&[Change::Put(b"mo", b"")]).unwrap();
+        let mut log = LogStore::open_on(engine, Arc::default(), options(EAGER).on_fatal).unwrap();
+        runtime().block_on(log.save_vote(&Vote::new(term, 1))).unwrap();
+        runtime().block_on(log.truncate_after(Some(log_id(1, 9)))).unwrap();
+        drop(log);
+        assert_eq!(repair_after_start(dir.path()).is_some(), is_damage, "term {term}");
+    }
+}
+
+#[test]
+fn a_damaged_state_or_snapshot_is_rebuilt_from_the_other() {
+    let damages: [fn(&Path); 5] = [
+        |state| fs::remove_file(find(&find(state, "db-"), ".sst")).unwrap(),
+        |state| flip_early_bit(&find(&find(state, "db-"), "MANIFEST")),
+        |state| fs::write(state.join("CURRENT"), "db-9\n").unwrap(),
+        |state| fs::write(state.join("DAMAGED"), "found by a compaction").unwrap(),
+        |state| flip_early_bit(&find(&find(state, "snap-"), "MANIFEST")),
+    ];
+    for (number, damage) in damages.into_iter().enumerate() {
+        let (dir, store) = runtime().block_on(member_with_snapshot());
+        let digest = store.state.machine().read().digest();
+        drop(store);
+        damage(&dir.path().join("state"));
+        let store = start(dir.path());
+        assert_eq!((store.data_dir.repair(), store.data_dir.damage_found().len()), (None, 1), "{number}");
+        assert_eq!(store.state.machine().read().digest(), digest, "{number}");
+        drop(store);
+        assert_eq!(start(dir.path()).data_dir.damage_found(), [""; 0], "{number}");
+    }
+}
+
+#[test]
+fn a_damaged_table_that_state_and_snapshot_share_needs_a_repair() {
+    let (dir, store) = runtime().block_on(member_with_snapshot());
+    drop(store);
+    flip_early_bit(&find(&find(&dir.path().join("state"), "db-"), ".sst"));
+    assert!(repair_after_start(dir.path()).is_some());
+}
+
+#[test]
+fn damage_that_a_running_node_finds_stops_it() {
+    let (dir, store) = runtime().block_on(member_with_snapshot());
+    drop(store);
+    let fatal = Told::default();
+    let store =
+        Store::open(dir.path(), StateOptions { on_fatal: fatal.on_fatal(), ..options(EAGER) }).unwrap();
+    flip_early_bit(&find(&find(&dir.path().join("state"), "db-"), ".sst"));
+    let sent: Result<Vec<_>, _> = store.state.current_snapshot().unwrap().reader().unwrap().collect();
+    assert!(sent.is_err() && fatal.all()[0].contains("is damaged"), "{:?}", fatal.all());
+
+    drop(store);
+
+    // A database of its own, because cached blocks would hide the damage.
+    let base = rocks().open_state(&find(&dir.path().join("state"), "db-")).unwrap();
+    assert!(base.check_reads().is_ok());
+    assert!(damage::read_all(&*Arc::clone(&base).as_base()).is_err());
+    let why = base.check_reads().unwrap_err().to_string();
+    damage::marking(&dir.path().join("state"), &fatal.on_fatal())(&why);
+    assert!(dir.path().join("state/DAMAGED").exists(), "{why}");
+}
+
+#[test]
+fn a_damaged_node_file_is_restored_and_a_wiped_directory_is_a_new_node() {
+    let (dir, store) = runtime().block_on(member());
+    let (id, path) = (store.data_dir.node_id(), dir.path().join("node.json"));
+    drop(store);
+    let intact = fs::read_to_string(&path).unwrap();
+    for damaged in [Some(intact.replace("trade", "trace")), Some(String::new()), None] {
+        damaged.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();
+        let opened = DataDir::open(dir.path()).unwrap();
+        assert_eq!((opened.node_id(), opened.damage_found().len()), (id, 1));
+        assert_eq!(fs::read_to_string(&path).unwrap(), intact);
+    }
+    fs::remove_file(&path).unwrap();
+    ["log", "state"].iter().for_each(|name| fs::remove_dir_all(dir.path().join(name)).unwrap());
+    let store = start(dir.path());
+    assert!(store.data_dir.node_id() != id && store.data_dir.damage_found().is_empty());
+}
