@@ -27,7 +27,8 @@ const DISK_FREE_MIN: f64 = 0.15;
 const CLOCK_SKEW_MAX: f64 = 1.0;
 /// Broken promises that are listed; where there is one there are often thousands.
 const VIOLATIONS_MAX: usize = 20;
-const DAMAGED: &str = "this node must not start on it: replace the node, `raftsman help operations`";
+const DAMAGED: &str = "check the disk, then start the node: it repairs itself, if need be from the leader. Without a majority \
+                       of other nodes, see `raftsman cluster recover`";
 
 /// Check a running cluster, or the data of a stopped JobTracker, and say what to do
 ///
@@ -169,6 +170,12 @@ fn of_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
                 format!("it answers, {} entries behind", node.lag),
                 "see its processor, its disk and its network",
             ),
+            _ if node.repairing => Finding::wrong(
+                "node",
+                &node.name,
+                &node.note,
+                "check its disk, and keep a majority of the other nodes running until the repair is finished",
+            ),
             _ => Finding::wrong(
                 "node",
                 &node.name,
@@ -199,6 +206,10 @@ fn of_node(name: &str, metrics: &str) -> Vec<Finding> {
         let (found, cure) =
             (format!("{:.0} % free", part * 100.0), "free space: below 10 % submits are refused");
         findings.push(Finding::of(part >= DISK_FREE_MIN && !is_low, "disk", name, found, cure));
+    }
+    if greatest(metrics, "raftsman_disk_damage_found").is_some_and(|found| found > 0.0) {
+        let found = "it found damaged files when it started, and is repaired; check its disk and its log";
+        findings.push(Finding::right("data", name, found));
     }
     let skew = greatest(metrics, "raftsman_clock_skew_seconds").unwrap_or_default();
     let stands = greatest(metrics, "raftsman_time_stands_seconds").unwrap_or_default();
@@ -288,6 +299,7 @@ fn of_stopped(found: &Stopped) -> Vec<Finding> {
             "free space: below 10 % submits are refused",
         ),
     ];
+    findings.extend(found.damage.iter().map(|damage| Finding::wrong("data", "", damage, DAMAGED)));
     if found.violations.is_empty() {
         findings.push(Finding::right("tables", "", "no contradiction"));
     }

@@ -181,6 +181,11 @@ impl Running {
     pub(super) async fn until(mut self, shutdown: impl Future<Output = ()>) -> Outcome {
         tokio::select! {
             () = shutdown => {}
+            error = self.tracker.raft().repair_timed_out() => {
+                tracing::error!(%error, "stopping without a repair");
+                self.stop().await;
+                return Err(Failure::Failed(error.into()));
+            }
             ended = &mut self.client_port => {
                 let ended = ended.context("the client port panicked")?;
                 return ended.context("the client port closed").map_err(Failure::from);

@@ -34,7 +34,7 @@ impl Recover {
             found => found.with_context(|| format!("{data_dir} cannot be used"))?,
         };
         let lost = found.lost();
-        say(warning(&lost));
+        say(warning(&lost, found.damage()));
         let Some(typed) = self.yes else {
             say(format_args!(
                 "nothing was done; to do it: raftsman cluster recover --data-dir {data_dir} --yes {}",
@@ -55,14 +55,23 @@ impl Recover {
     }
 }
 
-fn warning(lost: &Lost) -> String {
+fn warning(lost: &Lost, damage: Option<&str>) -> String {
     let has = format!(
         "{} has cluster {} up to entry {}, of {}",
         lost.node, lost.cluster_id, lost.last_index, lost.time
     );
     let others = lost.others.join(", ");
+    let has = match damage {
+        Some(damage) => {
+            format!("{has}. Its files are damaged ({damage}), and any later entries are unreadable")
+        }
+        None if others.is_empty() => {
+            return format!("{has}. It is the only node, and can be started as it is.");
+        }
+        None => has,
+    };
     if others.is_empty() {
-        return format!("{has}. It is the only node, and can be started as it is.");
+        return format!("{has}.");
     }
     format!(
         "{has}. What only the others had acknowledged later is lost, and what executes may run twice.\nThe data of {others} must never \

@@ -105,6 +105,16 @@ pub const METRICS: &[Metric] = &[
         "Who was turned away at a port: plain_text, handshake, unauthenticated, permission, login.",
     ),
     g(
+        "raftsman_disk_damage_found",
+        "",
+        "1 if this process found damaged files when it started, even if they are repaired.",
+    ),
+    g(
+        "raftsman_disk_repair_pending",
+        "",
+        "1 while this node counts in no quorum because it is waiting for a repair.",
+    ),
+    g(
         "raftsman_disk_low",
         "",
         "Whether this JobTracker has less free disk space than `limits.disk_free_min_percent`.",
@@ -231,6 +241,8 @@ fn node(tracker: &JobTracker) {
     }
     let stands = tracker.time_stands_for().unwrap_or(Millis::ZERO);
     gauge!("raftsman_time_stands_seconds").set(seconds(stands.get()));
+    gauge!("raftsman_disk_damage_found").set(f64::from(u8::from(tracker.found_damage())));
+    gauge!("raftsman_disk_repair_pending").set(f64::from(u8::from(tracker.raft().awaits_repair().is_some())));
     gauge!("raftsman_disk_low").set(f64::from(u8::from(tracker.is_disk_low())));
     for (rule, raised) in tracker.raised_alarms() {
         gauge!("raftsman_alarm_raised", "rule" => rule.as_str()).set(raised as f64);

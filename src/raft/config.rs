@@ -34,6 +34,8 @@ pub struct RaftConfig {
     pub hand_over_step: Millis,
     /// A learner that is further behind is not promoted.
     pub promote_lag_max: u64,
+    /// How long a node with damaged files waits for a leader that can repair it.
+    pub repair_timeout: Millis,
 }
 
 impl Default for RaftConfig {
@@ -48,6 +50,7 @@ impl Default for RaftConfig {
             hand_over: true,
             hand_over_step: Millis::new(50),
             promote_lag_max: 1_000,
+            repair_timeout: Millis::from_secs(60),
         }
     }
 }

@@ -250,6 +250,7 @@ pub(super) fn header_out(vote: &Vote, meta: &SnapshotMeta) -> pb::SnapshotHeader
         vote: Some(ballot(vote)),
         last_log: optional_out(meta.last_log_id.as_ref()),
         membership: Some(membership),
+        repair_ticket: 0,
     }
 }
 

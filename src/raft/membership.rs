@@ -54,7 +54,7 @@ impl RaftNode {
     /// # Errors
     /// If this node has a log or another cluster already, or is not among them.
     pub async fn initialize(&self, cluster: &str, members: Vec<Member>) -> Result<(), MembershipError> {
-        if self.identity().cluster().is_some_and(|known| known != cluster) {
+        if self.identity().cluster().is_some_and(|known| known != cluster) || self.awaits_repair().is_some() {
             return Err(MembershipError::AlreadyInitialized);
         }
         if !members.iter().any(|member| member.id == self.id()) {

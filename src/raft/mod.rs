@@ -4,7 +4,7 @@
 //! its types stay in here and in `store`. Ours is what it leaves open: the connections (`network`, `peers`, `dial`), when
 //! followers hear of a commit (`commit_news`), the check of who calls whom (`identity`), the hand-over by a survivor
 //! (`hand_over`), members that moved (`moved`) or were removed (`belonging`), shared read confirmations (`read_index`),
-//! leadership that means something (`leadership`), time by majority (`clock`).
+//! leadership that means something (`leadership`), time by majority (`clock`), nodes with damaged files (`repair`).
 //!
 //! Not here: what entries mean (`machine`), when they are proposed (`jobtracker`), how they are stored (`store`).
 
@@ -30,6 +30,7 @@ mod node;
 mod peers;
 mod probe;
 mod read_index;
+mod repair;
 mod round_trips;
 pub mod server;
 mod snapshot;
@@ -64,5 +65,6 @@ pub use membership::Greeting;
 pub use node::{Proposed, RaftNode, RaftSetup};
 pub use peers::CallError;
 pub use probe::BrokenConnection;
+pub use repair::{FinishRepair, NoRepair, PendingRepair};
 pub use snapshot::{SnapshotIntake, SnapshotParcel, SnapshotReceiver};
 pub use status::{NodeMetrics, PeerStatus, Role};

@@ -29,6 +29,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::commit_news;
 use super::convert::{self, Malformed};
+use super::error::Member;
 use super::pb;
 use super::peers::{CallError, Lane, PeerClient, Peers};
 use super::snapshot::{SnapshotParcel, part_out};
@@ -51,6 +52,21 @@ pub(super) struct Network<P> {
 impl<P> Network<P> {
     pub(super) fn new(peers: Arc<Peers>) -> Network<P> {
         Network { peers, parcel: PhantomData }
+    }
+
+    /// Sends the snapshot that repairs `member`, and returns the member's vote after it.
+    pub(super) async fn send_repair(
+        &self,
+        member: &Member,
+        (vote, ticket): (Vote, u64),
+        snapshot: SnapshotOf<Types, P>,
+        deadline: Duration,
+    ) -> Result<Vote, StreamingError<Types>>
+    where
+        P: SnapshotParcel,
+    {
+        let link = self.link(member.id, &member.node, Lane::Snapshot);
+        Ok(link.send_snapshot(vote, ticket, snapshot, deadline).await?.vote)
     }
 
     fn link(&self, target: NodeId, node: &Node, lane: Lane) -> Link<P> {
@@ -193,7 +209,7 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = self.send_snapshot(vote, snapshot, option.hard_ttl()) => sent,
+            sent = self.send_snapshot(vote, 0, snapshot, option.hard_ttl()) => sent,
         }
     }
 }
@@ -257,11 +273,12 @@ impl<P: SnapshotParcel> Link<P> {
     async fn send_snapshot(
         &self,
         vote: Vote,
+        repair_ticket: u64,
         snapshot: SnapshotOf<Types, P>,
         deadline: Duration,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let header =
-            part(pb::install_snapshot_request::Part::Header(convert::header_out(&vote, &snapshot.meta)));
+        let header = pb::SnapshotHeader { repair_ticket, ..convert::header_out(&vote, &snapshot.meta) };
+        let header = part(pb::install_snapshot_request::Part::Header(header));
         let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
         let (taken, progress) = watch::channel(());
         let reading = tokio::spawn(read_parcel(snapshot.snapshot, sender, taken));

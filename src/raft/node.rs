@@ -39,6 +39,7 @@ use super::network::Network;
 use super::pb;
 use super::peers::{CallError, Lane, Peers};
 use super::read_index::{self, ReadIndexes};
+use super::repair::{self, PendingRepair, RepairGate};
 use super::snapshot::{SnapshotIntake, SnapshotParcel};
 use super::status::{self, NodeMetrics, PeerStatus};
 use super::told::Told;
@@ -56,6 +57,8 @@ pub struct RaftSetup {
     pub clock: Arc<dyn Clock>,
     /// How it reaches the others.
     pub dial: Arc<dyn Dial>,
+    /// Set if the node may have lost synced entries, its term or its vote. Its storage must be empty then.
+    pub repair: Option<PendingRepair>,
 }
 
 /// A handle to this node's consensus; clones are the same node.
@@ -69,6 +72,7 @@ pub(super) struct Shared {
     pub(super) peers: Arc<Peers>,
     pub(super) config: RaftConfig,
     pub(super) leadership: watch::Receiver<Leadership>,
+    pub(super) repair: RepairGate,
     reads: ReadIndexes,
     told: Told,
     belonging: Arc<Belonging>,
@@ -138,17 +142,25 @@ impl RaftNode {
         S: RaftStateMachine<Types, SnapshotData: SnapshotParcel>,
         I: SnapshotIntake<Parcel = S::SnapshotData>,
     {
-        let RaftSetup { config, identity, clock, dial } = setup;
+        let RaftSetup { config, identity, clock, dial, repair } = setup;
         let openraft_config = config.to_openraft("raftsman").map_err(StartError::Config)?;
         let id = identity.id;
         let peers = Peers::new(identity, clock, dial);
         let network = Network::<S::SnapshotData>::new(peers.clone());
         let raft = Raft::new(id, openraft_config, network, log, state_machine);
         let raft = raft.await.map_err(|error| StartError::Storage(error.to_string()))?;
-        Ok(RaftNode::run(Arc::new(Engine::new(raft, Arc::new(intake))), peers, config))
+        let node =
+            RaftNode::run(Arc::new(Engine::new(raft.clone(), Arc::new(intake))), peers, config, repair);
+        node.shared.tasks.spawn(repair::source::run(node.clone(), raft));
+        Ok(node)
     }
 
-    fn run(core: Arc<dyn Core>, peers: Arc<Peers>, config: RaftConfig) -> RaftNode {
+    fn run(
+        core: Arc<dyn Core>,
+        peers: Arc<Peers>,
+        config: RaftConfig,
+        repair: Option<PendingRepair>,
+    ) -> RaftNode {
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         let started = peers.own.monotonic();
         let (shown, leadership) = watch::channel(Leadership::unknown(started));
@@ -175,6 +187,7 @@ impl RaftNode {
                 peers,
                 config,
                 leadership,
+                repair: RepairGate::new(repair, start),
                 reads,
                 told: Told::default(),
                 belonging,

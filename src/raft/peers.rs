@@ -96,6 +96,7 @@ macro_rules! stamped {
 stamped!(
     AnnounceResponse,
     AppendResponse,
+    CheckRepairResponse,
     ForwardResponse,
     HandshakeResponse,
     InstallSnapshotResponse,

@@ -125,6 +125,13 @@ impl PeerPort {
         Ok(request.into_inner())
     }
 
+    /// The same for a call whose response counts in a quorum, see `repair`.
+    fn admit_to_quorum<T>(&self, request: Request<T>) -> Result<T, Status> {
+        let message = self.admit(request)?;
+        self.shared().repair.admit()?;
+        Ok(message)
+    }
+
     /// The same for what is done on behalf of a node's own callers: for members alone, see `belonging`.
     fn admit_member<T>(&self, request: Request<T>) -> Result<T, Status> {
         let from = self.caller(&request)?;
@@ -174,7 +181,9 @@ impl PeerService for PeerPort {
             cluster_id: identity.cluster().unwrap_or_default(),
             node_id: identity.id,
             node: Some(convert::node_out(&identity.node)),
-            initialized: metrics.last_log_index.is_some() || metrics.current_term > 0,
+            initialized: metrics.last_log_index.is_some()
+                || metrics.current_term > 0
+                || self.node.awaits_repair().is_some(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             feature_level_max: level::NEWEST,
         }))
@@ -198,6 +207,11 @@ impl PeerService for PeerPort {
         let append = convert::append_in(self.admit(request)?).map_err(malformed)?;
         let previous = append.prev_log_id;
         let last = append.entries.last().map(|entry| entry.log_id).or(previous);
+        if let Some(vote) = self.shared().repair.higher_vote(&append.vote, self.node.id()) {
+            let result = convert::append_result_out(AppendEntriesResponse::HigherVote(vote), previous, last);
+            return Ok(Response::new(pb::AppendResponse { wall_ms: self.wall_ms(), result: Some(result) }));
+        }
+        self.shared().repair.admit()?;
         self.shared().hear(&append);
         let is_heartbeat = append.entries.is_empty();
         let result = self.shared().core.append(append).await.map_err(stopped)?;
@@ -219,7 +233,7 @@ impl PeerService for PeerPort {
         let (bad, stop) = (Arc::new(Mutex::new(None)), self.shared().stop.clone());
         let shared = Arc::clone(&self.node.shared);
         let requests =
-            until_bad(self.admit(request)?, bad.clone()).inspect(move |append| shared.hear(append));
+            until_bad(self.admit_to_quorum(request)?, bad.clone()).inspect(move |append| shared.hear(append));
         // openraft reads on for as long as they come, also when nobody wants its answers any more.
         let requests = requests.take_until(stop.clone().cancelled_owned()).boxed();
         let peers = self.shared().peers.clone();
@@ -237,14 +251,14 @@ impl PeerService for PeerPort {
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Answer<pb::VoteResponse> {
-        let candidacy = convert::candidacy_in(self.admit(request)?.candidacy).map_err(malformed)?;
+        let candidacy = convert::candidacy_in(self.admit_to_quorum(request)?.candidacy).map_err(malformed)?;
         let verdict = self.shared().core.vote(candidacy).await.map_err(stopped)?;
         let verdict = Some(convert::verdict_out(&verdict));
         Ok(Response::new(pb::VoteResponse { wall_ms: self.wall_ms(), verdict }))
     }
 
     async fn pre_vote(&self, request: Request<pb::PreVoteRequest>) -> Answer<pb::PreVoteResponse> {
-        let candidacy = convert::candidacy_in(self.admit(request)?.candidacy).map_err(malformed)?;
+        let candidacy = convert::candidacy_in(self.admit_to_quorum(request)?.candidacy).map_err(malformed)?;
         let verdict = self.shared().core.pre_vote(candidacy).await.map_err(stopped)?;
         let verdict = Some(convert::verdict_out(&verdict));
         Ok(Response::new(pb::PreVoteResponse { wall_ms: self.wall_ms(), verdict }))
@@ -255,14 +269,15 @@ impl PeerService for PeerPort {
         request: Request<Streaming<pb::InstallSnapshotRequest>>,
     ) -> Answer<pb::InstallSnapshotResponse> {
         let mut parts = self.admit(request)?;
-        let (vote, meta) = match next_part(&mut parts).await? {
-            Part::Header(header) => convert::header_in(header).map_err(malformed)?,
+        let (ticket, (vote, meta)) = match next_part(&mut parts).await? {
+            Part::Header(header) => (header.repair_ticket, convert::header_in(header).map_err(malformed)?),
             Part::File(_) | Part::Data(_) | Part::End(_) => {
                 return Err(out_of_order("a snapshot begins with its header"));
             }
         };
-        let core = self.shared().core.clone();
-        let mut arriving = blocking(move || core.begin_snapshot(vote, meta)).await?;
+        self.shared().repair.admit_snapshot(ticket, &vote)?;
+        let (core, announced) = (self.shared().core.clone(), meta.clone());
+        let mut arriving = blocking(move || core.begin_snapshot(vote, announced)).await?;
         let mut ended = false;
         while !ended {
             let chunk = chunk_in(next_part(&mut parts).await?);
@@ -271,15 +286,26 @@ impl PeerService for PeerPort {
             arriving = blocking(move || arriving.push(chunk).map(|()| arriving)).await?;
         }
         let install = blocking(move || arriving.finish()).await?;
-        let vote = Some(convert::ballot(&install.await.map_err(stopped)?));
+        let accepted = install.await.map_err(stopped)?;
+        if accepted == vote {
+            self.node.finish_repair(&meta).await?;
+        }
+        let vote = Some(convert::ballot(&accepted));
         Ok(Response::new(pb::InstallSnapshotResponse { wall_ms: self.wall_ms(), vote }))
+    }
+
+    async fn check_repair(
+        &self,
+        request: Request<pb::CheckRepairRequest>,
+    ) -> Answer<pb::CheckRepairResponse> {
+        Ok(Response::new(self.shared().repair.respond(&self.admit(request)?, self.wall_ms())))
     }
 
     async fn transfer_leader(
         &self,
         request: Request<pb::TransferLeaderRequest>,
     ) -> Answer<pb::TransferLeaderResponse> {
-        let transfer = convert::transfer_in(self.admit(request)?).map_err(malformed)?;
+        let transfer = convert::transfer_in(self.admit_to_quorum(request)?).map_err(malformed)?;
         let result = self.shared().core.handle_transfer(transfer).await.map_err(stopped)?;
         let refused = convert::transfer_result_out(result);
         Ok(Response::new(pb::TransferLeaderResponse { wall_ms: self.wall_ms(), refused }))
@@ -311,6 +337,7 @@ impl PeerService for PeerPort {
         let metrics = self.node.metrics();
         let mut status = metrics.to_wire(self.target.digest(), uptime, self.wall_ms());
         status.admin_secret_hash = self.target.admin_secret_hash().map(Vec::from).unwrap_or_default().into();
+        status.damage = self.node.awaits_repair().unwrap_or_default().to_owned();
         Ok(Response::new(pb::PeerStatusResponse { disk_low: self.target.is_disk_low(), ..status }))
     }
 

@@ -68,6 +68,8 @@ pub struct PeerStatus {
     pub feature_level_max: u32,
     pub uptime: Duration,
     pub wall: Timestamp,
+    /// The damage that it is waiting to have repaired.
+    pub damage: Option<String>,
 }
 
 fn index(id: Option<&LogId>) -> u64 {
@@ -140,6 +142,7 @@ impl NodeMetrics {
             applied_index: self.applied_index,
             snapshot_index: self.snapshot_index,
             disk_low: false,
+            damage: String::new(),
             digest: digest.value,
             digest_index: digest.index,
             admin_secret_hash: Default::default(),
@@ -187,6 +190,7 @@ impl From<pb::PeerStatusResponse> for PeerStatus {
             feature_level_max: status.feature_level_max.max(level::FIRST),
             uptime: Duration::from_millis(status.uptime_ms),
             wall: Timestamp::from_millis(status.wall_ms),
+            damage: Some(status.damage).filter(|damage| !damage.is_empty()),
         }
     }
 }

@@ -121,6 +121,10 @@ async fn permitted(tracker: &JobTracker, request: Request) -> Result<Request, (R
     if need != Need::Nothing && tracker.raft().is_removed() {
         return Err((request, edge::fault(CommandError::Removed)));
     }
+    // Its tables are empty: it knows neither jobs nor tokens.
+    if need != Need::Nothing && tracker.raft().awaits_repair().is_some() {
+        return Err((request, edge::awaiting_repair()));
+    }
     let caller = match has(&request, need) {
         Ok(caller) => caller.filter(|caller| need != Need::Nothing && !caller.scope.is_all()).cloned(),
         Err(fault) => return Err((request, fault)),

@@ -273,6 +273,9 @@ impl Cluster {
                 feature_level_max: level::NEWEST,
                 ..base
             },
+            Ok(Some(ref status @ PeerStatus { damage: Some(ref damage), .. })) => {
+                repairing(answered(base, status, learner), damage, learner)
+            }
             Ok(Some(status)) => pb::ClusterNode {
                 round_trip: self.0.raft().round_trip(member.id).map(|time| duration(Millis::from(time))),
                 ..answered(base, &status, learner)
@@ -411,6 +414,17 @@ fn answered(base: pb::ClusterNode, status: &PeerStatus, learner: bool) -> pb::Cl
         uptime: Some(duration(Millis::from(status.uptime))),
         feature_level_max: status.feature_level_max,
         ..base
+    }
+}
+
+/// Its empty log does not even have the membership, so the role that it reports is wrong.
+fn repairing(node: pb::ClusterNode, damage: &str, learner: bool) -> pb::ClusterNode {
+    pb::ClusterNode {
+        role: role(Role::Follower, learner).into(),
+        health: pb::NodeHealth::Waiting.into(),
+        repairing: true,
+        note: format!("damaged, and in no quorum until the leader has repaired it: {damage}"),
+        ..node
     }
 }
 

@@ -203,6 +203,13 @@ pub(super) fn at_level(tracker: &JobTracker, needed: u32, what: &str) -> Result<
     Err(Fault::not_applied(Reason::NodeBehind, text).into())
 }
 
+/// Sends the caller on to another JobTracker.
+pub(super) fn awaiting_repair() -> Fault {
+    let text =
+        "this JobTracker has damaged files and is waiting for the leader to repair it; use another one";
+    Fault::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50))
+}
+
 pub(super) async fn linearize(tracker: &JobTracker) -> Result<u64, Status> {
     tracker.linearize(DEADLINE).await.map_err(|error| {
         if tracker.raft().is_removed() {

@@ -127,7 +127,9 @@ fn named_after(founder: NodeId) -> String {
 fn belongs_to(tracker: &JobTracker) -> Option<String> {
     let known = tracker.raft().identity().cluster()?;
     // The first entry of the cluster's log says who is a member.
-    let is_made = known != named_after(tracker.raft().id()) || !tracker.raft().metrics().voters.is_empty();
+    let is_made = known != named_after(tracker.raft().id())
+        || !tracker.raft().metrics().voters.is_empty()
+        || tracker.raft().awaits_repair().is_some();
     is_made.then_some(known)
 }
 

@@ -65,6 +65,9 @@ pub(super) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
     if raft.is_removed() {
         return Some("removed from the cluster".into());
     }
+    if let Some(damage) = raft.awaits_repair() {
+        return Some(format!("waiting for a repair: {damage}"));
+    }
     let Some(leader) = tracker.leadership().borrow().leader.clone() else {
         return Some(match () {
             () if tracker.stopping().is_cancelled() => "stopping".into(),

@@ -13,6 +13,7 @@ mod browsers;
 mod certificates;
 mod cluster;
 mod connections;
+mod damage;
 mod destructive;
 mod fail_store;
 mod feedback;

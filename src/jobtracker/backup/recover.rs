@@ -55,17 +55,24 @@ impl Recovery {
     /// # Errors
     /// If its disk cannot be read, or a majority can still be had.
     pub async fn of(dir: &Path) -> Result<Recovery, RecoverError> {
-        let node = StoppedNode::open(dir)?;
+        let node = StoppedNode::open_or_salvage(dir).await?;
         let known = node.cluster()?;
         let others = known.voters.iter().filter(|(id, _)| **id != known.node_id);
         let asked =
             others.map(async |(_, other)| answers(&other.peer_addr).await.then(|| other.name.clone()));
         let names: Vec<String> = join_all(asked).await.into_iter().flatten().collect();
-        if names.is_empty() || (names.len() + 1) * 2 <= known.voters.len() {
+        // A damaged node is part of no majority.
+        let alive = names.len() + usize::from(node.damage().is_none());
+        if names.is_empty() || alive * 2 <= known.voters.len() {
             return Ok(Recovery { node, known });
         }
         let (answer, names) = (names.len(), names.join(", "));
         Err(RecoverError::MajorityLives { answer, cluster_id: known.cluster_id, names })
+    }
+
+    /// The damage, if the node has only what was still readable of its files.
+    pub fn damage(&self) -> Option<&str> {
+        self.node.damage()
     }
 
     pub fn lost(&self) -> Lost {

@@ -13,7 +13,7 @@ pub enum LookError {
     /// It is no data directory, or is not stopped.
     #[error(transparent)]
     Directory(DataDirError),
-    /// A start would fail too.
+    /// A start would have to repair it, or would fail.
     #[error("{0}")]
     Damaged(AnewError),
 }
@@ -43,6 +43,8 @@ pub struct Stopped {
     pub digest: String,
     /// Broken promises of the tables, as people read them.
     pub violations: Vec<String>,
+    /// Damage that lost nothing, because the directory has the same data elsewhere.
+    pub damage: Vec<String>,
     pub disk: DiskSpace,
 }
 
@@ -64,6 +66,7 @@ pub async fn look_at_stopped(dir: &Path) -> Result<Stopped, LookError> {
             time: machine.now(),
             digest: format!("{:016x}", machine.digest()),
             violations: violations.iter().map(ToString::to_string).collect(),
+            damage: node.data_dir().damage_found(),
             disk,
         })
     });

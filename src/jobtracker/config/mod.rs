@@ -166,6 +166,9 @@ settings! {
         keep_entries: u64 = 50_000,
         /// A learner that is further behind is not promoted.
         promote_lag_max: u64 = 1_000,
+        /// A node with damaged files stops if no leader with a majority of the other voters calls it for this long. Keep it above
+        /// the time that a JobTracker takes to restart.
+        repair_timeout: Millis = Millis::from_secs(60),
     }
 
     /// How the state goes to disk. What was acknowledged is in the synced log, whatever stands here.
@@ -387,6 +390,7 @@ impl Config {
                 hand_over: raft.hand_over,
                 hand_over_step: raft.hand_over_step,
                 promote_lag_max: raft.promote_lag_max,
+                repair_timeout: raft.repair_timeout,
             },
             flush: FlushPolicy {
                 seal_bytes: self.storage.layer_bytes.as_usize(),

@@ -177,6 +177,11 @@ fn raft(config: &Config) -> Vec<Rule> {
             ),
         ),
         (raft.snapshot_entries > 0, "raft.snapshot_entries", "is 0; at least 1".into()),
+        (
+            raft.repair_timeout >= Millis::from_secs(1),
+            "raft.repair_timeout",
+            format!("is {}; at least 1s", raft.repair_timeout),
+        ),
     ]
 }
 

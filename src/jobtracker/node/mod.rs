@@ -51,7 +51,7 @@ use crate::ports::Places;
 use crate::process::{FileShares, Probe, ProcessInfo};
 #[cfg(feature = "server")]
 use crate::raft::server;
-use crate::raft::{Leadership, PeerIdentity, RaftNode, RaftSetup, ReadError, StartError};
+use crate::raft::{Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup, ReadError, StartError};
 use crate::refusals::Refusals;
 #[cfg(feature = "server")]
 use crate::store::StateCopy;
@@ -112,6 +112,7 @@ struct Shared {
     disk_low: Arc<AtomicBool>,
     /// On the leader: every majority that can commit includes a JobTracker whose disk is low.
     quorum_disk_low: AtomicBool,
+    found_damage: bool,
     slow: Arc<Slow>,
     quotas: Quotas,
     alarms: Alarms,
@@ -218,6 +219,7 @@ impl JobTracker {
             on_fatal: Arc::clone(&on_fatal),
         };
         let Store { log, state, data_dir } = open(&options.data_dir, state_options)?;
+        let found_damage = !data_dir.damage_found().is_empty();
         let data_dir = Arc::new(Mutex::new(data_dir));
         let node = Node {
             name: options.name.clone(),
@@ -230,6 +232,7 @@ impl JobTracker {
             identity: identity(&data_dir, &node),
             clock: Arc::clone(&clock),
             dial,
+            repair: pending_repair(&data_dir, options.raft.repair_timeout),
         };
         let machine = Arc::clone(state.machine());
         let raft = RaftNode::start(setup, log.clone(), state.state_machine(), state.clone()).await?;
@@ -274,6 +277,7 @@ impl JobTracker {
             started,
             disk_low,
             quorum_disk_low: AtomicBool::new(false),
+            found_damage,
             slow: Arc::clone(&desk.slow),
             quotas: Quotas::default(),
             alarms,
@@ -400,6 +404,11 @@ impl JobTracker {
 
     pub(super) fn quotas(&self) -> &Quotas {
         &self.shared.quotas
+    }
+
+    /// Whether this process found damaged files when it started, repaired or not.
+    pub fn found_damage(&self) -> bool {
+        self.shared.found_damage
     }
 
     pub fn is_disk_low(&self) -> bool {
@@ -619,6 +628,18 @@ async fn bind(address: &str) -> Result<(TcpListener, SocketAddr), NodeError> {
     let listener = TcpListener::bind(address).await.map_err(failed)?;
     let bound = listener.local_addr().map_err(failed)?;
     Ok((listener, bound))
+}
+
+fn pending_repair(data_dir: &Arc<Mutex<DataDir>>, timeout: Millis) -> Option<PendingRepair> {
+    let repair = data_dir.lock().repair()?;
+    tracing::error!(
+        damage = repair.reason,
+        %timeout,
+        "waiting for a leader to repair this node; it counts in no quorum until then, and stops if no leader calls in time"
+    );
+    let data_dir = Arc::clone(data_dir);
+    let finish = Arc::new(move || data_dir.lock().finish_repair().map_err(std::io::Error::other));
+    Some(PendingRepair { repair, finish })
 }
 
 fn identity(data_dir: &Arc<Mutex<DataDir>>, node: &Node) -> Arc<PeerIdentity> {

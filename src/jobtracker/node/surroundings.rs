@@ -52,7 +52,7 @@ impl Surroundings {
         Surroundings {
             clock: Arc::new(SystemClock),
             dial: Arc::new(TlsDial(peers)),
-            open: Box::new(Store::open),
+            open: Box::new(Store::open_or_repair),
             on_fatal: fatal::end_process(),
             process: Some(Arc::new(Probe::new(Arc::new(SystemClock)))),
         }

@@ -99,7 +99,7 @@ impl TestNode {
             let remember =
                 move |cluster: &str| data_dir.lock().join_cluster(cluster).map_err(std::io::Error::other);
             let identity = PeerIdentity::new(id, node, cluster, Box::new(remember));
-            let setup = RaftSetup { config, identity, clock: Arc::new(SystemClock), dial };
+            let setup = RaftSetup { config, identity, clock: Arc::new(SystemClock), dial, repair: None };
             let node =
                 RaftNode::start(setup, log, state.state_machine(), state.clone()).await.expect("it starts");
             let target = Arc::new(Target { node: node.clone(), state: state.clone() });

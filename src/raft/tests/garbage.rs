@@ -63,6 +63,7 @@ fn a_snapshot_that_breaks_off_is_not_installed() {
                 log_id: None,
                 membership: Some(pb::Membership::default()),
             }),
+            repair_ticket: 0,
         };
         let file = pb::SnapshotFile { name: "000001.sst".into(), bytes: 10 };
         let parts = [Part::Header(header), Part::File(file), Part::Data(bytes::Bytes::from_static(b"half"))];

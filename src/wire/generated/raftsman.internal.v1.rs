@@ -293,6 +293,9 @@ pub struct SnapshotHeader {
     /// The membership as of that entry.
     #[prost(message, optional, tag = "3")]
     pub membership: ::core::option::Option<StoredMembership>,
+    /// From CheckRepairResponse, if this snapshot repairs the receiver; otherwise 0.
+    #[prost(fixed64, tag = "4")]
+    pub repair_ticket: u64,
 }
 /// A file of a snapshot begins; its data follows.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -352,6 +355,26 @@ pub struct InstallSnapshotResponse {
     /// Its vote now.
     #[prost(message, optional, tag = "2")]
     pub vote: ::core::option::Option<Ballot>,
+}
+/// See PeerService.CheckRepair.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckRepairRequest {
+    /// The caller leads and is in contact with a majority, so a repair is worth waiting for.
+    #[prost(bool, tag = "1")]
+    pub has_majority: bool,
+}
+/// See PeerService.CheckRepair.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckRepairResponse {
+    /// The responding node's wall clock, milliseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub wall_ms: u64,
+    /// Identifies this start of a node that needs a repair; 0 if it needs none.
+    #[prost(fixed64, tag = "2")]
+    pub ticket: u64,
+    /// The node does not know the highest term in which it voted.
+    #[prost(bool, tag = "3")]
+    pub term_lost: bool,
 }
 /// See PeerService.TransferLeader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -553,6 +576,9 @@ pub struct PeerStatusResponse {
     /// It has less free disk space than its limit.
     #[prost(bool, tag = "30")]
     pub disk_low: bool,
+    /// The damage that it is waiting to have repaired; empty if there is none.
+    #[prost(string, tag = "20")]
+    pub damage: ::prost::alloc::string::String,
     /// The digest of its tables.
     #[prost(uint64, tag = "10")]
     pub digest: u64,
@@ -954,6 +980,32 @@ pub mod peer_service_client {
                 );
             self.inner.client_streaming(req, path, codec).await
         }
+        /// The leader asks a silent member whether it has damaged files.
+        pub async fn check_repair(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckRepairRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckRepairResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.internal.v1.PeerService/CheckRepair",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.internal.v1.PeerService", "CheckRepair"),
+                );
+            crate::wire::unary::ask(&mut self.inner, req, path).await
+        }
         /// The leader wants another to lead.
         pub async fn transfer_leader(
             &mut self,
@@ -1193,6 +1245,14 @@ pub mod peer_service_server {
             request: tonic::Request<tonic::Streaming<super::InstallSnapshotRequest>>,
         ) -> std::result::Result<
             tonic::Response<super::InstallSnapshotResponse>,
+            tonic::Status,
+        >;
+        /// The leader asks a silent member whether it has damaged files.
+        async fn check_repair(
+            &self,
+            request: tonic::Request<super::CheckRepairRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckRepairResponse>,
             tonic::Status,
         >;
         /// The leader wants another to lead.
@@ -1642,6 +1702,51 @@ pub mod peer_service_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.internal.v1.PeerService/CheckRepair" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckRepairSvc<T: PeerService>(pub Arc<T>);
+                    impl<
+                        T: PeerService,
+                    > tonic::server::UnaryService<super::CheckRepairRequest>
+                    for CheckRepairSvc<T> {
+                        type Response = super::CheckRepairResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckRepairRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PeerService>::check_repair(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::wire::unary::Method::new(CheckRepairSvc(inner));
+                        let codec = crate::wire::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

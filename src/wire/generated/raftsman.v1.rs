@@ -7086,6 +7086,9 @@ pub struct ClusterNode {
     /// For people: what is wrong and what to do.
     #[prost(string, tag = "15")]
     pub note: ::prost::alloc::string::String,
+    /// It has damaged files, and counts in no quorum until the leader has repaired it. Its health is WAITING.
+    #[prost(bool, tag = "25")]
+    pub repairing: bool,
     /// The highest feature level that its binary knows; 0 if it does not answer.
     #[prost(uint32, tag = "16")]
     pub feature_level_max: u32,
@@ -7395,7 +7398,7 @@ pub enum NodeHealth {
     Up = 1,
     /// It does not answer.
     Down = 2,
-    /// It runs and waits to be initialised or added.
+    /// It runs and waits to be initialised, added or repaired.
     Waiting = 3,
 }
 impl NodeHealth {

@@ -1,0 +1,185 @@
+//! The leader's part of a repair: it finds the members that need one, and sends each a snapshot of its whole log.
+//!
+//! The order is what makes it safe: learn the member's ticket, confirm leadership with a majority, note the end of the log, and
+//! only then take the snapshot. The member responds to no heartbeat, so it is not part of that majority.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use openraft::Raft;
+use openraft::storage::RaftStateMachine;
+
+use super::super::error::Member;
+use super::super::hand_over::ask_standing;
+use super::super::network::Network;
+use super::super::node::RaftNode;
+use super::super::pb;
+use super::super::peers::{CallError, Lane};
+use super::super::snapshot::SnapshotParcel;
+use crate::store::{NodeId, Types};
+
+/// How often a leader looks for silent members, and at the progress of its snapshot.
+const POLL_EVERY: Duration = Duration::from_millis(200);
+/// A failed repair may have sent a whole snapshot, so it is not repeated at once.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// Runs until consensus stops. A node that needs a repair itself starts no election until then.
+pub(in super::super) async fn run<S>(node: RaftNode, raft: Raft<Types, S>)
+where
+    S: RaftStateMachine<Types, SnapshotData: SnapshotParcel>,
+{
+    let source = Source { node, raft };
+    let shared = &source.node.shared;
+    let serving = async {
+        if shared.repair.pending().is_some() {
+            source.raft.runtime_config().elect(false);
+            shared.repair.finished.cancelled().await;
+            source.raft.runtime_config().elect(true);
+        }
+        source.watch_members().await;
+    };
+    tokio::select! {
+        () = serving => {}
+        () = shared.stop.cancelled() => {}
+    }
+}
+
+struct Source<S: RaftStateMachine<Types>> {
+    node: RaftNode,
+    raft: Raft<Types, S>,
+}
+
+impl<S> Source<S>
+where
+    S: RaftStateMachine<Types, SnapshotData: SnapshotParcel>,
+{
+    async fn watch_members(&self) {
+        let mut beat = tokio::time::interval(POLL_EVERY);
+        beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let (mut busy, mut checks) = (BTreeSet::new(), FuturesUnordered::new());
+        loop {
+            tokio::select! {
+                _ = beat.tick() => {
+                    let idle = self.silent_members().into_iter().filter(|member| busy.insert(member.id));
+                    checks.extend(idle.map(|member| self.repair_if_needed(member)));
+                }
+                Some(id) = checks.next() => {
+                    busy.remove(&id);
+                }
+            }
+        }
+    }
+
+    /// Empty unless this node leads. A member under repair looks silent, because it rejects heartbeats.
+    fn silent_members(&self) -> Vec<Member> {
+        if !self.node.shared.leadership.borrow().am_leader {
+            return Vec::new();
+        }
+        let (metrics, limit) =
+            (self.node.metrics(), Duration::from(self.node.shared.config.election_timeout_min));
+        let is_silent = |id: NodeId| metrics.silence.get(&id).is_none_or(|silence| *silence > limit);
+        let members = metrics.voters.iter().chain(&metrics.learners);
+        members.filter(|member| member.id != metrics.id && is_silent(member.id)).cloned().collect()
+    }
+
+    fn has_majority(&self) -> bool {
+        let leads = self.node.shared.leadership.borrow().am_leader;
+        leads && !self.node.metrics().is_cut_off(self.request_timeout())
+    }
+
+    fn request_timeout(&self) -> Duration {
+        self.node.shared.config.election_timeout_max.into()
+    }
+
+    async fn repair_if_needed(&self, member: Member) -> NodeId {
+        let needed = self.check(&member).await.ok();
+        let Some(needed) = needed.filter(|needed| needed.ticket != 0 && self.has_majority()) else {
+            return member.id;
+        };
+        tracing::warn!(%member, "repairing a member that has damaged files");
+        let restored = tokio::select! {
+            restored = self.restore(&member, &needed) => restored,
+            failure = self.keep_member_waiting(&member, needed.ticket) => Err(failure),
+        };
+        match restored {
+            Ok(()) => tracing::info!(%member, "repaired a member"),
+            Err(error) => {
+                tracing::warn!(%member, %error, "the repair of a member failed and will be retried");
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+        }
+        member.id
+    }
+
+    async fn check(&self, member: &Member) -> Result<pb::CheckRepairResponse, CallError> {
+        let peers = &self.node.shared.peers;
+        let request = pb::CheckRepairRequest { has_majority: self.has_majority() };
+        let mut client = peers.client(member.id, &member.node.peer_addr, Lane::Urgent);
+        let call = client.check_repair(peers.request(member.id, request));
+        peers.call(member.id, self.request_timeout(), call).await
+    }
+
+    /// Keeps the member from timing out while a large snapshot is built and sent. Returns when the repair is pointless.
+    async fn keep_member_waiting(&self, member: &Member, ticket: u64) -> Failure {
+        loop {
+            tokio::time::sleep(POLL_EVERY).await;
+            if !self.node.shared.leadership.borrow().am_leader {
+                return "this node no longer leads".into();
+            }
+            if self.check(member).await.is_ok_and(|now| ![0, ticket].contains(&now.ticket)) {
+                return "the member has restarted".into();
+            }
+        }
+    }
+
+    async fn restore(&self, member: &Member, needed: &pb::CheckRepairResponse) -> Result<(), Failure> {
+        let shared = &self.node.shared;
+        let (vote, _) = shared.core.vote_and_last_log().await?;
+        self.node.read_index().await?;
+        // The end of the log, not the commit index: this leader may still count on any entry that the member has acknowledged.
+        let (confirmed, end) = shared.core.vote_and_last_log().await?;
+        if confirmed != vote {
+            return Err("the leader has changed".into());
+        }
+        if needed.term_lost {
+            self.rule_out_later_terms(member.id, vote.leader_id.term).await?;
+        }
+        self.node.wait_applied(end.map_or(0, |end| end.index), shared.config.snapshot_timeout.into()).await?;
+        while shared.core.metrics().snapshot < end {
+            // A request is ignored while an earlier snapshot is being built.
+            self.node.trigger_snapshot().await?;
+            tokio::time::sleep(POLL_EVERY).await;
+        }
+        let snapshot = self.raft.get_snapshot().await?.ok_or("there is no snapshot")?;
+        // With an entry of a later term, the snapshot need not contain this leader's log.
+        let last = snapshot.meta.last_log_id;
+        if last < end || last.map(|last| last.leader_id.term) != Some(vote.leader_id.term) {
+            return Err("the leader has changed".into());
+        }
+        let network = Network::<S::SnapshotData>::new(Arc::clone(&shared.peers));
+        let timeout = shared.config.snapshot_timeout.into();
+        let accepted = network.send_repair(member, (vote, needed.ticket), snapshot, timeout).await?;
+        if accepted == vote { Ok(()) } else { Err("the member follows a later leader".into()) }
+    }
+
+    /// A member that has lost its term may have voted for a candidate whose election is still open, and which a majority has not
+    /// heard of. Only asking every other voter rules that out.
+    async fn rule_out_later_terms(&self, damaged: NodeId, term: u64) -> Result<(), Failure> {
+        let voters = self.node.metrics().voters;
+        for voter in voters.iter().filter(|voter| ![damaged, self.node.id()].contains(&voter.id)) {
+            let peers = &self.node.shared.peers;
+            let standing = ask_standing(peers, voter.id, &voter.node.peer_addr, self.request_timeout()).await;
+            let standing = standing.map_err(|error| {
+                format!("it has lost its term, so every other voter must respond; start or remove {voter}: {error}")
+            })?;
+            if standing.vote.is_none_or(|vote| vote.term > term) {
+                return Err(format!("{voter} is in a later term").into());
+            }
+        }
+        Ok(())
+    }
+}
