@@ -33,7 +33,7 @@ endif
 # Each cargo finds out itself how many jobs it may have.
 unexport MAKEFLAGS
 
-.PHONY: help claim setup build install package test-package test-git dev demo test test-upgrade test-console test-monitoring test-containers test-sdk lint fix bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long long jepsen planted failpoints fuzz fuzz-http simulation simulation-binary soak hurt
+.PHONY: help claim setup build install package test-package test-git dev demo test test-upgrade test-damage test-console test-monitoring test-containers test-sdk lint fix bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long long jepsen planted failpoints fuzz fuzz-http simulation simulation-binary soak hurt
 .DEFAULT_GOAL := help
 
 help: ## lists the verbs
@@ -85,6 +85,10 @@ test-upgrade: build ## holds this checkout to its releases: SDK, protocol, a clu
 	scripts/setup-faults.sh
 	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
 	tests/released/test-upgrade.sh $(RAFTSMAN) "$(TESTED)/jst"
+
+test-damage: $(if $(BINARY),,build) ## a damaged file, a lagging node and a leader restart, a few seconds a run (RUNS=200, JOBS=4, FROM=0, BINARY=)
+	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
+	"$(TESTED)/jst" damage --runs $(or $(RUNS),200) --jobs $(or $(JOBS),4) --seed $(or $(FROM),0) --binary $(or $(BINARY),$(RAFTSMAN))
 
 test-console: $(if $(BINARY),,build) ## the console in a real browser, at most eight minutes after the build (BINARY=, PARTS="stories pages")
 	scripts/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)

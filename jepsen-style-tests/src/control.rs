@@ -52,6 +52,15 @@ impl Control {
     }
 }
 
+/// Removes the sync record of a JobTracker that runs without fsync. It could be ahead of the log, and the node would then wait
+/// for a repair instead of losing the jobs that the checkers must miss.
+pub(crate) fn remove_sync_record(env: &[(String, String)], data: &Path) {
+    if env.iter().any(|(_, value)| LIBRARIES.contains(&value.as_str())) {
+        // There is none before the first start.
+        let _ = std::fs::remove_file(data.join("synced"));
+    }
+}
+
 /// Writes disks back now and then: a filesystem of which nothing was ever written is no JobTracker that forgot.
 pub(crate) fn write_back(cluster: &Arc<Cluster>) {
     let cluster = Arc::clone(cluster);

@@ -134,14 +134,6 @@ impl JobTracker {
         self.start_with(false, &[]).await
     }
 
-    /// The same where it may refuse what it finds on its disk.
-    ///
-    /// # Errors
-    /// If it does not listen.
-    pub(crate) async fn try_start(&self) -> anyhow::Result<()> {
-        self.start_with(true, &[]).await
-    }
-
     /// Starts it with more in its environment; it may end by itself, even before it listens.
     ///
     /// # Errors
@@ -159,6 +151,7 @@ impl JobTracker {
             return Ok(());
         }
         let recipe = Recipe { program: self.program.lock().await.clone(), ..self.recipe.clone() };
+        crate::control::remove_sync_record(&recipe.env, &self.disk.mount().join("data"));
         let process = Arc::new(recipe.start_with(env)?);
         let expected = Arc::new(AtomicBool::new(may_end));
         self.report_an_unexpected_end(Arc::clone(&process), Arc::clone(&expected));

@@ -12,6 +12,7 @@ mod clock;
 mod cluster;
 mod command;
 mod control;
+mod damage;
 mod delay;
 mod disk;
 mod doctor;
@@ -80,6 +81,8 @@ enum Command {
     Ci(ci::Ci),
     /// Panics at every failpoint of the product, and judges what the cluster made of it.
     Failpoints(failpoints::Failpoints),
+    /// Short runs with a damaged file, a lagging node and a leader restart: exit code 0 if nothing was lost. Needs no root.
+    Damage(damage::Campaign),
     /// Judges a run's directory: exit code 0 is valid, 1 invalid, 2 unknown.
     Check(check::Check),
     /// Writes a run's history as EDN, for the checkers of Jepsen.
@@ -169,6 +172,11 @@ fn act(command: Command) -> anyhow::Result<ExitCode> {
             let product = binary(fuzz.binary.clone())?;
             let well = runtime()?.block_on(fuzz.run(&product))?;
             Ok(if well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        }
+        Command::Damage(campaign) => {
+            let product = binary(campaign.binary.clone())?;
+            let passed = tokio::task::LocalSet::new().block_on(&runtime()?, campaign.run(&product))?;
+            Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
         Command::Check(check) => check.run(),
         Command::ExportEdn(export) => export.run().map(|()| ExitCode::SUCCESS),

@@ -1,10 +1,10 @@
-//! **No node panics or ends by itself**, except where a dead disk, damaged files or a failpoint were meant to end it.
+//! **No node panics or ends by itself**, except where a dead disk or a failpoint were meant to end it.
 
 use super::case::Case;
 use super::finding::Finding;
 
 /// Faults after which a process may end itself loudly.
-const MEANT_TO: &[&str] = &["dead", "corrupt", "wipe", "full"];
+const MEANT_TO: &[&str] = &["dead", "wipe", "full"];
 
 /// The panic of a failpoint names the crate whose place it is; any other panic of an armed process is a finding.
 const FAILPOINT: &str = "/fail-";
