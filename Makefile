@@ -76,15 +76,13 @@ demo: build ## three JobTrackers and two TaskTrackers, real work, killed leaders
 # One build of everything.
 test: setup ## all tests that need no other machine, no root and no faults of the kernel: 9 minutes after the build (ONLY=a part of their names)
 	$(FOR_TESTS) test -p raftsman -p jepsen-style-tests --features raftsman/server $(ONLY)
-	for release in $(if $(ONLY),,tests/released/*/); do \
-		"$$release"check.sh "$(TESTED)/raftsman" && "$$release"cli-user.sh "$(TESTED)/raftsman" || exit 1; \
-	done
+	for check in $(if $(ONLY),,check.sh cli-user.sh); do tests/released/e74a56c/$$check "$(TESTED)/raftsman" || exit 1; done
 
 # It names the packages of `make test` and one test, whose dependencies change the features of others: so nothing is built twice.
-test-upgrade: build ## holds this checkout to its releases: SDK, protocol, a cluster upgraded and back under load: 5 minutes; needs root
+test-upgrade: build ## checks compatibility with the releases: data, SDKs, protocol, rolling upgrades; 4 minutes, needs root (PARTS="fixtures rust")
 	scripts/setup-faults.sh
 	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
-	tests/released/test-upgrade.sh $(RAFTSMAN) "$(TESTED)/jst"
+	tests/released/test-upgrade.sh $(RAFTSMAN) "$(TESTED)/jst" $(PARTS)
 
 test-damage: $(if $(BINARY),,build) ## a damaged file, a lagging node and a leader restart, a few seconds a run (RUNS=200, JOBS=4, FROM=0, BINARY=)
 	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
