@@ -75,6 +75,8 @@ if has helm; then
     installed "${values[@]}" --set init.enabled=false
     installed "${tls[@]}"
     ! helm template raftsman "$chart" > /dev/null 2>&1 || { say "the chart installs an open cluster without being told" >&2; exit 1; }
+    ! helm template raftsman "$chart" --set insecure=true | grep prometheus \
+        || { say "the NetworkPolicy admits Prometheus although serviceMonitor is disabled" >&2; exit 1; }
     say "chart: ok"
 else
     say "SKIPPED the chart: there is no helm"
@@ -105,14 +107,21 @@ print(*(each.getsockname()[1] for each in sockets))')
     done
     # Pods have to keep the strictest of Kubernetes' own standards.
     kubernetes label namespace default pod-security.kubernetes.io/warn=restricted > /dev/null
-    # The operator's type is not known to a plain Kubernetes.
+    # A plain Kubernetes does not know the ServiceMonitor type.
+    cp -r "$chart" "$work/chart"
+    rm "$work/chart/templates/servicemonitor.yaml"
     taken() {
-        helm template raftsman "$chart" "$@" --set serviceMonitor.enabled=false \
+        helm template raftsman "$work/chart" "$@" \
             | kubernetes apply --dry-run=server --validate=strict --warnings-as-errors -o json -f - > "$work/taken"
         python3 tests/containers/settings.py "$RAFTSMAN" < "$work/taken"
     }
     taken "${values[@]}"
     taken "${tls[@]}"
+    for secret in "" certificates; do
+        taken --values tests/containers/overrides.yaml --set "tls.secretName=$secret" \
+            --set 'taskTrackers[0].tokenSecretName=scripts' --set 'taskTrackers[1].tokenSecretName=orders'
+        python3 tests/containers/overrides.py < "$work/taken"
+    done
     say "Kubernetes: ok, its API server takes what the chart makes"
 else
     say "SKIPPED Kubernetes: there is no API server of it"

@@ -18,8 +18,11 @@ insecure: false
 
 # Further settings of `raftsman help configuration`, such as {"scheduler.reclaim_after": "30s"}.
 settings: {}
-# Environment of the JobTrackers, as in a container's `env`.
+# Environment of the JobTrackers, as in a container's `env`. It overrides `settings` and the chart's own variables.
 env: []
+# Additional volumes of the JobTrackers, as in a pod's `volumes` and a container's `volumeMounts`.
+extraVolumes: []
+extraVolumeMounts: []
 
 storage:
   size: 20Gi
@@ -43,6 +46,10 @@ networkPolicy:
   # Who may call the client port, as `from` of a NetworkPolicy; the pods of this namespace, unless told.
   clients:
     - podSelector: {}
+  # Also admitted to the client port, which serves /metrics, if serviceMonitor.enabled is set.
+  monitoring:
+    - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
+      podSelector: {matchLabels: {app.kubernetes.io/name: prometheus}}
 
 # For the Prometheus operator.
 serviceMonitor:
@@ -56,6 +63,7 @@ serviceMonitor:
 # `tokenSecretName`, of a Secret whose `token` is a TaskTracker's. Such as
 #   - {name: scripts, nodeGroup: default, replicas: 2, args: ["--runner", "shell", "--script-from-payload", "--kind", "sh"]}
 #   - {name: orders, nodeGroup: trade, replicas: 2, args: ["--runner", "http", "--url", "http://orders/jobs"]}
+# Optional keys: replicas (default: 1), image, resources, env, extraVolumes and extraVolumeMounts.
 taskTrackers: []
 
 podAnnotations: {}

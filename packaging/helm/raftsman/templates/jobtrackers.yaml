@@ -50,42 +50,7 @@ spec:
           image: {{ include "raftsman.image" . }}
           {{- include "raftsman.container" . | nindent 10 }}
           args: [jobtracker]
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: RAFTSMAN_NODE__NAME
-              value: $(POD_NAME)
-            - name: RAFTSMAN_NODE__ADVERTISE
-              value: $(POD_NAME).{{ include "raftsman.peers" . }}.{{ .Release.Namespace }}.svc:5871
-            - name: RAFTSMAN_NODE__ADVERTISE_CLIENT
-              value: $(POD_NAME).{{ include "raftsman.peers" . }}.{{ .Release.Namespace }}.svc:5870
-            - name: RAFTSMAN_NODE__JOIN
-              value: {{ include "raftsman.addresses" (list . 5871) }}
-            - name: RAFTSMAN_LISTEN__CLIENT
-              value: 0.0.0.0:5870
-            - name: RAFTSMAN_LISTEN__PEER
-              value: 0.0.0.0:5871
-            {{- if $tls }}
-            - {name: RAFTSMAN_TLS__CLIENT_MODE, value: require}
-            - {name: RAFTSMAN_TLS__PEER_MODE, value: require}
-            - {name: RAFTSMAN_TLS__CA_FILE, value: {{ include "raftsman.tls" . }}/ca.crt}
-            - {name: RAFTSMAN_TLS__CERT_FILE, value: {{ include "raftsman.tls" . }}/tls.crt}
-            - {name: RAFTSMAN_TLS__KEY_FILE, value: {{ include "raftsman.tls" . }}/tls.key}
-            - {name: RAFTSMAN_AUTH__MODE, value: token}
-            # For `kubectl exec`: the node by its name, and its own secret.
-            - {name: RAFTSMAN_ADDR, value: "$(RAFTSMAN_NODE__ADVERTISE_CLIENT)"}
-            - {name: RAFTSMAN_CA_FILE, value: {{ include "raftsman.tls" . }}/ca.crt}
-            - {name: RAFTSMAN_TOKEN_FILE, value: /var/lib/raftsman/admin-token}
-            {{- else }}
-            - {name: RAFTSMAN_LISTEN__INSECURE, value: "true"}
-            {{- end }}
-            - name: RAFTSMAN_TELEMETRY__LOG_FORMAT
-              value: json
-            {{- range $key, $value := .Values.settings }}
-            - name: RAFTSMAN_{{ $key | replace "." "__" | upper }}
-              value: {{ $value | toString | quote }}
-            {{- end }}
-            {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
+          env: {{ include "raftsman.env" (list (include "raftsman.jobtrackerEnv" .) .Values.env) | nindent 12 }}
           ports:
             - {name: client, containerPort: 5870}
             - {name: peer, containerPort: 5871}
@@ -110,6 +75,7 @@ spec:
             {{- if $tls }}
             - {name: tls, mountPath: {{ include "raftsman.tls" . }}, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         {{- if $tls }}
         # Its group is the pod's, and not everybody may read a key.
@@ -118,6 +84,7 @@ spec:
         {{- end }}
         - name: tmp
           emptyDir: {}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   # A node is its data directory: the claims stay when the release is deleted.
   volumeClaimTemplates:
     - metadata:

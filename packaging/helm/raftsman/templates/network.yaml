@@ -22,4 +22,9 @@ spec:
             matchLabels: {{ include "raftsman.selector" . | nindent 14 }}
         {{- with .Values.networkPolicy.clients }}{{ toYaml . | nindent 8 }}{{ end }}
       ports: [{port: client}]
+    {{- if and .Values.serviceMonitor.enabled .Values.networkPolicy.monitoring }}
+    # Scrapers of /metrics.
+    - from: {{ toYaml .Values.networkPolicy.monitoring | nindent 8 }}
+      ports: [{port: client}]
+    {{- end }}
 {{- end }}

@@ -5,16 +5,16 @@ kind: Deployment
 metadata:
   name: {{ include "raftsman.name" $ }}-{{ .name }}
   labels: {{ include "raftsman.labels" $ | nindent 4 }}
-    app.kubernetes.io/component: {{ .name }}
+    app.kubernetes.io/component: {{ .name | quote }}
 spec:
-  replicas: {{ .replicas | default 1 }}
+  replicas: {{ hasKey . "replicas" | ternary .replicas 1 | int }}
   selector:
     matchLabels: {{ include "raftsman.selector" $ | nindent 6 }}
-      app.kubernetes.io/component: {{ .name }}
+      app.kubernetes.io/component: {{ .name | quote }}
   template:
     metadata:
       labels: {{ include "raftsman.labels" $ | nindent 8 }}
-        app.kubernetes.io/component: {{ .name }}
+        app.kubernetes.io/component: {{ .name | quote }}
     spec:
       {{- include "raftsman.pod" $ | nindent 6 }}
       # What runs may finish within 25 s.
@@ -26,21 +26,13 @@ spec:
           args:
             - tasktracker
             - run
-            - --node-group={{ .nodeGroup }}
+            - {{ print "--node-group=" .nodeGroup | quote }}
             - --log-format=json
             - --data-dir=/var/lib/raftsman
             {{- range .args }}
             - {{ . | quote }}
             {{- end }}
-          env:
-            - name: RAFTSMAN_ADDR
-              value: {{ include "raftsman.addresses" (list $ 5870) }}
-            {{- if $.Values.tls.secretName }}
-            - {name: RAFTSMAN_CA_FILE, value: /etc/raftsman/tls/ca.crt}
-            - name: RAFTSMAN_TOKEN
-              valueFrom: {secretKeyRef: {name: {{ required "with TLS each of taskTrackers needs a tokenSecretName" .tokenSecretName }}, key: token}}
-            {{- end }}
-            {{- with .env }}{{ toYaml . | nindent 12 }}{{ end }}
+          env: {{ include "raftsman.env" (list (include "raftsman.tasktrackerEnv" (list $ .)) .env) | nindent 12 }}
           {{- with .resources }}
           resources: {{ toYaml . | nindent 12 }}
           {{- end }}
@@ -50,6 +42,7 @@ spec:
             {{- if $.Values.tls.secretName }}
             - {name: tls, mountPath: /etc/raftsman/tls, readOnly: true}
             {{- end }}
+            {{- with .extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         {{- if $.Values.tls.secretName }}
         # The JobTrackers' key stays with them.
@@ -61,4 +54,5 @@ spec:
           emptyDir: {}
         - name: tmp
           emptyDir: {}
+        {{- with .extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
 {{- end }}
