@@ -12,6 +12,7 @@ until_true() { until "$@"; do sleep 0.1; done; }
 step "it installs, and starts nothing"
 apt-get install -y --no-install-recommends /raftsman.deb
 systemd-analyze verify --man=no raftsman-jobtracker.service raftsman-tasktracker.service
+test "$(systemctl show --property OOMPolicy --value raftsman-tasktracker)" = continue
 raftsman config validate --config /etc/raftsman/raftsman.toml
 test -s /usr/share/man/man1/raftsman-job-submit.1.gz
 test -s /usr/share/bash-completion/completions/raftsman

@@ -58,6 +58,10 @@ else
     say "SKIPPED the compose file: there is no docker-compose"
 fi
 
+# packaging/test-inside.sh asks systemd the same, but needs root.
+grep -qx OOMPolicy=continue packaging/raftsman-tasktracker.service \
+    || { say "the TaskTracker unit lacks OOMPolicy=continue, so one job's OOM kill would stop all jobs" >&2; exit 1; }
+
 chart=packaging/helm/raftsman
 # The values that the page shows, and all else that can be switched on, without and with TLS.
 # shellcheck disable=SC2016  # Markdown's quotes
