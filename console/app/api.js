@@ -86,17 +86,24 @@ async function call(method, url, body, { signal, key } = {}) {
     if (/** @type {Error} */ (error).name !== 'TimeoutError') answered.value = false
     throw new ApiError(0, null)
   }
-  answered.value = true
-  noteClock(response.headers.get('date'))
-  if (response.ok) return text
+  const error = response.ok ? undefined : errorOf(response.status, text)
+  answered.value = error?.reason !== 'UNREACHABLE'
+  if (answered.peek()) noteClock(response.headers.get('date'))
   if (response.status === 401) stranger.value = true
-  let told
+  if (error) throw error
+  return text
+}
+
+/** A proxy's own 502, 503 or 504 page means that the JobTracker did not respond. @param {number} status @param {string} text */
+export function errorOf(status, text) {
+  let body
   try {
-    told = JSON.parse(text)
+    body = JSON.parse(text)
   } catch {
-    told = { error: { message: text.slice(0, 500) } }
+    // Only a JobTracker is certain to send JSON.
   }
-  throw new ApiError(response.status, told)
+  if (body?.error?.message) return new ApiError(status, body)
+  return [502, 503, 504].includes(status) ? new ApiError(0, null) : new ApiError(status, { error: { message: text.slice(0, 500) } })
 }
 
 /** @param {string | null} date */

@@ -1,9 +1,12 @@
 // What is shown stays true: pages read again by themselves, and the leader's changes are told at once.
 import { computed, effect, signal, untracked } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { answered, clockBehind, led, PREFIX } from './api.js'
+import { answered, clockBehind, get, led, PREFIX, stranger } from './api.js'
 
 /** @typedef {{node_id?: string, name?: string, client_address?: string}} Address */
+
+/** The same delay that a JobTracker's streams request from the browser. */
+const RECONNECT_MS = 1000
 
 const visible = signal(!document.hidden)
 document.addEventListener('visibilitychange', () => (visible.value = !document.hidden))
@@ -45,31 +48,46 @@ effect(() => {
 
 // A browser has six connections for one host, all tabs together: hidden ones leave theirs.
 effect(() => {
-  if (!visible.value) return
+  if (!visible.value || stranger.value) return
+  /** @param {any} message */
+  const onMessage = (message) => {
+    told = message
+    if (told.jobtrackers?.length) jobtrackers.value = told.jobtrackers
+    believeTold()
+  }
+  const onError = async () => {
+    told = null
+    // EventSource hides the status. This call shows whether the stream failed only because a login is needed.
+    await get('/v1/access/caller', {}, AbortSignal.timeout(RECONNECT_MS)).catch(() => {})
+    if (!told && !stranger.peek()) believe('unreachable')
+  }
+  return subscribe('/v1/leadership', onMessage, onError)
+})
+
+/**
+ * Receives Server-Sent Events until the returned function is called. A browser reconnects by itself after a network error, but not
+ * after an HTTP error such as a proxy's 502.
+ * @param {string} url @param {(message: any) => void} onMessage @param {() => void} [onError]
+ */
+function subscribe(url, onMessage, onError) {
   /** @type {EventSource} */
   let source
   /** @type {number | undefined} */
-  let again
+  let timer
   const open = () => {
-    source = new EventSource(`${PREFIX}/v1/leadership`)
-    source.onmessage = ({ data }) => {
-      told = JSON.parse(data)
-      if (told.jobtrackers?.length) jobtrackers.value = told.jobtrackers
-      believeTold()
-    }
+    source = new EventSource(PREFIX + url)
+    source.onmessage = ({ data }) => onMessage(JSON.parse(data))
     source.onerror = () => {
-      told = null
-      believe('unreachable')
-      if (source.readyState !== EventSource.CLOSED) return
-      again = setTimeout(open, 1000)
+      if (source.readyState === EventSource.CLOSED) timer = setTimeout(open, RECONNECT_MS)
+      onError?.()
     }
   }
-  untracked(open)
+  open()
   return () => {
-    clearTimeout(again)
+    clearTimeout(timer)
     source.close()
   }
-})
+}
 
 /**
  * Reads now, whenever `inputs` change, after each act, and every so often while somebody looks. What was read stays while the
@@ -133,9 +151,7 @@ export function useStream(url, onMessage) {
     if (!url) return
     return effect(() => {
       if (still.value) return
-      const source = new EventSource(PREFIX + url)
-      source.onmessage = ({ data }) => latest.current(JSON.parse(data))
-      return () => source.close()
+      return subscribe(url, (message) => latest.current(message))
     })
   }, [url])
 }

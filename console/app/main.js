@@ -214,11 +214,11 @@ const App = () => html`
     <header class="bar">
       <button type="button" class="quiet burger" aria-label=${t('menu')} aria-expanded=${menuOpen.value ? 'true' : 'false'} onClick=${() => (menuOpen.value = !menuOpen.value)}><${Icon} name="menu" /></button>
       <${Search} />
-      <${Leader} />
+      ${!stranger.value && html`<${Leader} />`}
       <button type="button" class="live ${paused.value ? 'off' : ''}" aria-pressed=${paused.value ? 'true' : 'false'} title=${t('live.hint')} onClick=${() => (paused.value = !paused.value)}>
         <${Icon} name=${paused.value ? 'play' : 'pause'} />${t(paused.value ? 'live.off' : 'live.on')}</button>
     </header>
-    <${Weather} />
+    ${!stranger.value && html`<${Weather} />`}
     <${progress.value} />
     <${stranger.value ? Login : Page} />
   </div>

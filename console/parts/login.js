@@ -1,6 +1,6 @@
 // Where the cluster wants to know who calls: a token becomes a cookie that no script can read.
 import { useState } from 'preact/hooks'
-import { caller, PREFIX } from '../app/api.js'
+import { caller, errorOf, PREFIX } from '../app/api.js'
 import { html } from '../app/html.js'
 import { t } from '../app/words.js'
 
@@ -16,7 +16,8 @@ export function Login() {
     const answer = await send('/login', field.value.trim()).catch(() => null)
     // Everything that the page knew was a stranger's.
     if (answer?.ok) return location.reload()
-    tell(answer ? (await answer.json()).error.message : t('unreachable'))
+    const error = answer && errorOf(answer.status, await answer.text())
+    tell(error?.status ? error.message : t('unreachable'))
   }
   return html`<main id="main"><h1>${t('login')}</h1><p>${t('login.more')}</p>
     <form class="login" onSubmit=${submit}>

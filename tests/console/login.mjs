@@ -33,6 +33,35 @@ atLogin('a closed cluster opens with a token, and closes again', async ({ page, 
   assert.equal(await audit.getAttribute('title'), 'guest has the role viewer; this needs one that is an operator’s.')
 })
 
+atLogin('the login page reports no outage, and sends no requests that would be rejected', async ({ page, login }, { call }) => {
+  await page.clock.install()
+  await page.addInitScript(() => {
+    window.streams = []
+    window.EventSource = class extends EventSource {
+      constructor(url) {
+        super(url)
+        streams.push(this)
+      }
+    }
+    new MutationObserver(() => (window.outage ||= Boolean(document.querySelector('.weather.unreachable')))).observe(document, { childList: true, subtree: true })
+  })
+  const isQuiet = async () => {
+    await page.getByLabel('Token').waitFor()
+    await page.waitForFunction(() => streams.every((one) => one.readyState === EventSource.CLOSED))
+    const opened = await page.evaluate(() => streams.length)
+    await page.clock.runFor(10_000)
+    assert.equal(await page.evaluate(() => streams.length), opened)
+    assert.equal(await page.getByText('does not answer').count(), 0)
+  }
+  await page.reload()
+  await isQuiet()
+  assert.equal(await page.evaluate(() => window.outage), false, 'not even for a moment')
+  const { secret, token } = await call('POST', '/v1/access/tokens', { name: 'leaving', role: 'VIEWER' })
+  await login(secret)
+  await call('DELETE', `/v1/access/tokens/${token.token_id}`)
+  await isQuiet()
+})
+
 /** What each page of a node group shows, by its name in the menu. */
 const OF_ONE = { Overview: 'of-trade', Jobs: 'of-trade', 'Node groups': 'Pause trade', TaskTrackers: 'w-trade', 'Job log': 'of-trade', Monitoring: /No minute is over yet|How runs ended/, Feedback: 'Not heard by trade' }
 const OF_ALL = { Alarms: '/alarms', Audit: '/audit', Cluster: '/cluster' }

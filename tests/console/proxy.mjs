@@ -1,9 +1,10 @@
-// The console behind a proxy that puts a prefix before its paths, and tells nobody.
+// The console behind a proxy that adds a prefix to its paths, and responds with 502 while the JobTracker is down.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, request } from 'node:http'
 import { pipeline } from 'node:stream'
 import { shared, submit, visit } from './reader.mjs'
+import { until } from './until.mjs'
 
 const PREFIX = '/tools/scheduler'
 
@@ -11,10 +12,16 @@ const PREFIX = '/tools/scheduler'
 async function behindProxy() {
   const { url, call } = await shared()
   const strays = []
+  /** While this is an array, the JobTracker seems down, and the array collects the paths that got a 502. */
+  let failed = null
   const proxy = createServer((asked, answer) => {
     if (!asked.url.startsWith(`${PREFIX}/`)) {
       strays.push(asked.url)
       return answer.writeHead(404).end()
+    }
+    if (failed) {
+      failed.push(asked.url)
+      return answer.writeHead(502, { 'content-type': 'text/html' }).end('<html><h1>502 Bad Gateway</h1></html>')
     }
     const passed = request(url + asked.url.slice(PREFIX.length), { method: asked.method, headers: asked.headers, agent: false }, (told) => {
       answer.writeHead(told.statusCode, told.headers).flushHeaders()
@@ -23,7 +30,12 @@ async function behindProxy() {
     asked.pipe(passed.on('error', () => answer.destroy()))
   })
   await once(proxy.listen(0, '127.0.0.1').unref(), 'listening')
-  return { url: `http://127.0.0.1:${proxy.address().port}`, call, strays }
+  const beginOutage = () => {
+    failed = []
+    proxy.closeAllConnections()
+    return failed
+  }
+  return { url: `http://127.0.0.1:${proxy.address().port}`, call, strays, beginOutage, endOutage: () => (failed = null) }
 }
 
 visit('under a path prefix no link, call or stream leaves it', behindProxy, async ({ page, click, sees }, { url, call, strays }) => {
@@ -63,4 +75,19 @@ visit('under a path prefix no link, call or stream leaves it', behindProxy, asyn
   await click('HTTP API')
   await heading('Raftsman: HTTP API')
   assert.deepEqual(strays, [])
+})
+
+visit('after 502s from the proxy the live log reconnects, and a click is applied once', behindProxy, async ({ page, click, sees }, { call, beginOutage, endOutage }) => {
+  const { id } = await submit(call, 'reconnected', { trigger_delay: '1h', payload: 'echo "back at $((6 * 7))"' })
+  await Promise.all([page.waitForResponse('**/logs/tail'), page.goto(`${PREFIX}/jobs/${id}`)])
+  await sees('received', page.getByRole('log'))
+  const failed = beginOutage()
+  await click('Run now')
+  await until('the stream and the click got a 502', () => ['/tail', '/trigger'].every((end) => failed.some((path) => path.endsWith(end))))
+  await sees('This JobTracker does not answer', page.locator('main'))
+  assert.equal(await page.getByText('<html>').count(), 0)
+  endOutage()
+  await sees('back at 42', page.getByRole('log'))
+  await page.locator('.weather').waitFor({ state: 'detached' })
+  assert.equal((await call('GET', `/v1/jobs/${id}/runs`)).runs.length, 1)
 })
