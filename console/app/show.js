@@ -8,8 +8,12 @@ export function relative(at, now) {
   const distance = at - now
   const [unit, size] = UNITS.find(([, size]) => Math.abs(distance) >= size) ?? UNITS[3]
   const format = new Intl.RelativeTimeFormat(language(), { numeric: 'auto', style: 'short' })
-  return format.format(Math.trunc(distance / size), unit)
+  // "Tomorrow" and "yesterday" name calendar days, not multiples of 24 hours.
+  return format.format(unit === 'day' ? calendarDay(at) - calendarDay(now) : Math.trunc(distance / size), unit)
 }
+
+/** The number of the day in the browser's time zone, counted from 1970. @param {number} at */
+const calendarDay = (at) => Math.floor((at - new Date(at).getTimezoneOffset() * 60_000) / 86_400_000)
 
 /** @param {string | number} at */
 export const clock = (at, seconds = true) =>

@@ -62,7 +62,7 @@ admin('a viewer gets a token that is shown once, and works until it is revoked',
     await guest.page.getByRole('heading', { name: 'Jobs', level: 1 }).waitFor()
 
     await page.reload()
-    await rowOf(page, 'guest').getByText('in 89 days').waitFor()
+    await rowOf(page, 'guest').getByText('in 90 days').waitFor()
     assert.equal(await page.getByText(secret).count(), 0)
     await click('Revoke guest')
     await sees('Revoke guest?', page.getByRole('dialog'))
