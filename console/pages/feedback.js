@@ -7,7 +7,11 @@ import { number } from '../app/show.js'
 import { t, term } from '../app/words.js'
 import { Card, Empty, Heading, OneGroup, Pager, State, Table, Tabs, Time, Trouble } from '../parts/basics.js'
 import { Button } from '../parts/button.js'
-import { confirm, perform } from '../parts/notes.js'
+import { confirm, explained, perform, say } from '../parts/notes.js'
+import { Targets } from '../parts/targets.js'
+
+/** The API lists, and accepts, at most this many runs in one request. */
+const BATCH = 1000
 
 export default function Feedback() {
   const group = asked('group')
@@ -57,8 +61,32 @@ function Group({ group }) {
         return html`<${Button} needs="OPERATE" onClick=${() => tell(one, feedback.run_id)}>${t('tell.again')}<//> <${Button} needs="OPERATE" class="harmful" onClick=${() => drop(one, feedback.run_id)}>${t('drop')}<//>`
       } },
   ]
-  return html`<${Card} title=${t('unheard', { name: group })} note=${html`<${Button} needs="OPERATE" onClick=${() => tell({ dead: {} }, group)}>${t('tell.dead')}<//>`}>
+  return html`<${Card} title=${t('unheard', { name: group })} note=${html`<${Button} needs="OPERATE" onClick=${() => retryDeadLetters(group).catch((error) => say('bad', explained(error)))}>${t('tell.dead')}<//>`}>
     <${Tabs} label=${t('state')} items=${[{ value: '', text: t('all') }, { value: 'PENDING', text: term('feedback', 'pending') }, { value: 'DEAD', text: term('feedback', 'dead') }]} />
     <${Trouble} error=${error} />
     ${data && (data.feedback.length ? html`<${Table} label=${t('unheard', { name: group })} columns=${columns} rows=${data.feedback} keyOf=${(/** @type {any} */ one) => one.feedback.run_id} /><${Pager} next=${data.next_page_token} total=${data.total} rows=${data.feedback.length} />` : html`<${Empty} title=${t('unheard.none')} />`)}<//>`
+}
+
+/** Retries the dead letters that the dialog lists, and none that arrive later. @param {string} group */
+async function retryDeadLetters(group) {
+  const at = `/v1/feedback/${segment(group)}`
+  /** Task ids by run id. @type {Map<string, string>} */
+  const tasks = new Map()
+  let page_token
+  do {
+    const page = await read(at, { state: 'DEAD', page_size: BATCH, page_token })
+    for (const { feedback } of page.feedback) tasks.set(feedback.run_id, feedback.task_id)
+    page_token = page.next_page_token
+  } while (page_token)
+  const ids = [...tasks.keys()]
+  if (!ids.length) return say('odd', t('dead.letters.none', { name: group }))
+  const action = t('tell.again')
+  const body = html`<${Targets} ids=${ids} describe=${(/** @type {string} */ id) => html`<b>${tasks.get(id)}</b>`} />`
+  if (!(await confirm({ title: t('ask.runs', { what: action, count: number(ids.length) }), text: t('dead.letters.effect', { name: group }), body, action }))) return
+  const retry = async () => {
+    let count = 0
+    for (let from = 0; from < ids.length; from += BATCH) count += (await act(`${at}/retry`, { selection: { runs: { run_ids: ids.slice(from, from + BATCH) } } })).moved
+    return count
+  }
+  return perform(`${action} ${group}`, retry, (count) => ({ tone: 'good', text: t('telling', { count }) }))
 }

@@ -8,7 +8,7 @@ import { t, term } from '../app/words.js'
 import { Act } from '../parts/acts.js'
 import { Card, Code, Empty, Facts, Heading, State, Time, Trouble } from '../parts/basics.js'
 import { Follow } from '../parts/lines.js'
-import { Runs } from '../parts/runs.js'
+import { isUnresolved, Runs } from '../parts/runs.js'
 import { Instants, Schedule, preview, whyWaits } from '../parts/schedule.js'
 
 const LIVE = new Set(['WAITING', 'READY', 'EXECUTING', 'SUSPENDED'])
@@ -76,7 +76,7 @@ export default function Job() {
       <${Act} name="trigger" id=${job.job_id} called=${called} main=${true} />
       ${live && (job.state === 'SUSPENDED' || job.suspend_time ? html`<${Act} name="resume" id=${job.job_id} called=${called} />` : html`<${Act} name="suspend" id=${job.job_id} called=${called} />`)}
       ${executing && html`<${Act} name="terminate" id=${job.run.run_id} called=${called} />`}
-      ${(job.state === 'DEAD' || job.run?.state === 'DEAD') && html`<${Act} name="retry" id=${job.job_id} called=${called} />`}
+      ${isUnresolved(job.run) && html`<${Act} name="retry" id=${job.job_id} called=${called} />`}
       ${live && html`<a class="button" href=${`/jobs/new?edit=${job.job_id}`}>${t('edit')}</a>`}
       <a class="button" href=${`/jobs/new?copy=${job.job_id}`}>${t('copy.job')}</a>
       ${live && html`<${Act} name="cancel" id=${job.job_id} called=${called} />`}
@@ -88,7 +88,7 @@ export default function Job() {
     <div class="columns job">
       <div>
         <${Card} title=${t('runs')} note=${html`<${Counts} counts=${job.counts} />`}>
-          ${runs.runs.length ? html`<${Runs} runs=${runs.runs} jobId=${job.job_id} group=${spec.node_group} />` : html`<p class="none">${t('runs.none')}</p>`}
+          ${runs.runs.length ? html`<${Runs} runs=${runs.runs} group=${spec.node_group} />` : html`<p class="none">${t('runs.none')}</p>`}
           <nav class="pager" aria-label=${t('pages')}>${asked('page') && html`<a href=${changed({ page: undefined })}>${t('first')}</a>`}${runs.next_page_token && html`<a href=${changed({ page: runs.next_page_token })}>${t('older')}</a>`}</nav>
         <//>
         <${Card} title=${t('menu.logs')} note=${html`<a href=${`/logs?job=${job.job_id}`}>${t('search.in')}</a>`}>

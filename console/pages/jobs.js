@@ -1,16 +1,18 @@
 // All jobs, or one of the queues, with every filter in the address.
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked, changed, isNarrow } from '../app/route.js'
 import { instant, number } from '../app/show.js'
 import { t, term } from '../app/words.js'
-import { Card, Choice, Empty, Filter, GroupFilter, Heading, Icon, Pager, State, Table, Tabs, Time, Trouble, useGroups } from '../parts/basics.js'
-import { Picked, download, select } from '../parts/bulk.js'
+import { Card, Choice, Empty, Filter, GroupFilter, Heading, Icon, MoreFilters, Pager, State, Table, Tabs, Time, Trouble, useGroups } from '../parts/basics.js'
+import { Picked, select } from '../parts/bulk.js'
 import { count, counted } from '../parts/counts.js'
+import { download } from '../parts/export.js'
 import { lookFurther } from '../parts/further.js'
 import { explained, say } from '../parts/notes.js'
+import { Resolution } from '../parts/runs.js'
 import { Schedule, whyWaits } from '../parts/schedule.js'
 
 const QUEUES = ['WAITING', 'READY', 'EXECUTING', 'CRON', 'REPEAT', 'SUSPENDED', 'FINISHED', 'DEAD']
@@ -26,6 +28,30 @@ const ROWS = [50, 100, 200, 500]
 /** Queues of runs have their own order, but for what executes. @param {string} queue */
 const hasOrder = (queue) => !OF_RUNS.has(queue) || queue === 'EXECUTING'
 
+/** Whether a tab shows this filter. A filter that is not shown does not apply. @param {string} queue @param {string} name */
+const offers = (queue, name) => (name === 'state' ? !queue || queue === 'FINISHED' : name !== 'type' || (queue !== 'CRON' && queue !== 'REPEAT'))
+/** @param {string} queue @param {string} name */
+const applied = (queue, name) => (offers(queue, name) ? asked(name) : '')
+
+/** The bulk actions of a tab. Tabs of runs have no Delete, which would remove the whole job. @param {string} queue @returns {import('../parts/acts.js').Name[]} */
+function actionsOf(queue) {
+  if (queue === 'DEAD') return ['retry', 'dismiss']
+  if (queue === 'FINISHED') return ['retry', 'trigger']
+  if (queue === 'EXECUTING') return ['terminate', 'suspend', 'cancel']
+  return OF_RUNS.has(queue) ? ['suspend', 'resume', 'trigger', 'cancel'] : ['suspend', 'resume', 'trigger', 'cancel', 'delete']
+}
+
+/**
+ * The selection of one view: tab, filters and page. It is empty in any other view, and after a return to this one.
+ * @param {string} view @param {string} [loaded] the view whose rows are on the screen, which lags while the next one loads
+ * @returns {[Set<string>, (keys: Set<string>) => void]}
+ */
+function useSelection(view, loaded) {
+  const [selection, set] = useState(/** @type {{view?: string, keys: Set<string>} | null} */ (null))
+  useLayoutEffect(() => set(null), [view])
+  return [selection?.view === view ? selection.keys : new Set(), (keys) => set({ view: loaded, keys })]
+}
+
 function filter(queue = asked('queue')) {
   const span = queue === 'FINISHED' || queue === 'DEAD' ? 'end_time' : queue === 'WAITING' || queue === 'READY' ? 'due_time' : 'create_time'
   const suspended = queue === 'SUSPENDED'
@@ -34,8 +60,8 @@ function filter(queue = asked('queue')) {
     task_id_prefix: asked('task'),
     node_group: asked('group'),
     kind: asked('kind'),
-    states: suspended ? [queue] : asked('state') ? [asked('state')] : [],
-    job_type: asked('type'),
+    states: suspended ? [queue] : applied(queue, 'state') ? [asked('state')] : [],
+    job_type: applied(queue, 'type'),
     tasktracker: asked('tasktracker'),
     [`${span}.from_time`]: instant(asked('from')),
     [`${span}.to_time`]: instant(asked('to')),
@@ -44,12 +70,15 @@ function filter(queue = asked('queue')) {
 }
 
 export default function Jobs() {
-  const [picked, pick] = useState(/** @type {Set<string>} */ (new Set()))
   const [found, find] = useState(0)
   const queue = asked('queue')
   const byError = queue === 'DEAD' && asked('by') === 'error'
-  const query = { ...filter(), page_size: byError ? GROUPED_MAX : Number(asked('rows')) || ROWS[0], page_token: asked('page') }
-  const { data, error } = useLive((signal) => read('/v1/jobs', query, signal), [JSON.stringify(query)], byError ? 10_000 : 2000)
+  const query = { ...filter(), page_size: byError ? GROUPED_MAX : Number(asked('rows')) || ROWS[0], page_token: byError ? '' : asked('page') }
+  const view = JSON.stringify(query)
+  const { data: latest, error } = useLive(async (signal) => ({ ...(await read('/v1/jobs', query, signal)), tab: queue, view }), [view], byError ? 10_000 : 2000)
+  // While a filter is typed the previous rows stay. Those of another tab do not.
+  const data = latest?.tab === queue ? latest : undefined
+  const [picked, pick] = useSelection(view, data?.view)
   const groups = useGroups(5000)
   const counts = useLive(async (signal) => {
     // Who types on wants the last answer alone.
@@ -61,7 +90,7 @@ export default function Jobs() {
   const keyOf = (row) => (OF_RUNS.has(queue) && row.run ? row.run.run_id : row.job_id)
   const rows = data?.jobs ?? []
   const more = Boolean(data?.next_page_token) || Boolean(asked('page'))
-  const filtered = FILTERS.some((name) => asked(name) && !(name === 'group' && isNarrow()))
+  const filtered = FILTERS.some((name) => applied(queue, name) && !(name === 'group' && isNarrow()))
   // What the groups count is without any other filter.
   const whole = FILTERS.some((name) => name !== 'group' && asked(name)) ? [] : groups.filter((group) => !asked('group') || group.name === asked('group'))
 
@@ -78,13 +107,10 @@ export default function Jobs() {
   const further = () => walking(() => lookFurther('/v1/jobs', query, data?.next_page_token, (page) => page.jobs, find))
   const save = () => walking(() => download(filter(), find))
   const ended = queue === 'FINISHED' || queue === 'DEAD'
-  const names = /** @type {import('../parts/acts.js').Name[]} */ (
-    queue === 'DEAD' ? ['retry', 'delete'] : queue === 'FINISHED' ? ['retry', 'trigger', 'delete'] : queue === 'EXECUTING' ? ['terminate', 'suspend', 'cancel'] : ['suspend', 'resume', 'trigger', 'cancel', 'delete']
-  )
 
   const columns = [
     { label: t('task.id'), class: 'main-cell', cell: (/** @type {any} */ row) => html`<a class="row" href=${`/jobs/${row.job_id}${OF_RUNS.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>${row.spec.task_id}</a> <span class="faint id">${keyOf(row)}</span>` },
-    { label: t('state'), cell: (/** @type {any} */ row) => html`<${State} state=${row.state} note=${whyWaits(row)} />` },
+    { label: t('state'), cell: (/** @type {any} */ row) => html`<${State} state=${row.state} note=${whyWaits(row)} />${ended && html` <${Resolution} run=${row.run} />`}` },
     { label: t('group'), cell: (/** @type {any} */ row) => html`<a href=${changed({ group: row.spec.node_group, page: undefined })}>${row.spec.node_group}</a>` },
     { label: t('kind'), class: 'less', cell: (/** @type {any} */ row) => row.spec.kind },
     { label: t('schedule'), cell: (/** @type {any} */ row) => html`<${Schedule} spec=${row.spec} />` },
@@ -104,20 +130,20 @@ export default function Jobs() {
       <${Filter} name="task" label=${t('task.prefix')} />
       <${GroupFilter} groups=${groups.map((group) => group.name)} />
       <${Filter} name="kind" label=${t('kind')} />
-      ${(!queue || queue === 'FINISHED') && html`<${Filter} name="state" label=${t('state')} options=${STATES.map((state) => [state, term('state', state)])} />`}
-      ${queue !== 'CRON' && queue !== 'REPEAT' && html`<${Filter} name="type" label=${t('type')} options=${TYPES.map((type) => [type, term('type', type)])} />`}
-      <details open=${['from', 'to', 'tasktracker', 'order', 'rows'].some(asked)}><summary>${t('more')}</summary><div class="filters">
+      ${offers(queue, 'state') && html`<${Filter} name="state" label=${t('state')} options=${STATES.map((state) => [state, term('state', state)])} />`}
+      ${offers(queue, 'type') && html`<${Filter} name="type" label=${t('type')} options=${TYPES.map((type) => [type, term('type', type)])} />`}
+      <${MoreFilters} filters=${['tasktracker', 'from', 'to']} options=${['order', 'rows']}>
         <${Filter} name="tasktracker" label=${t('tasktracker')} />
         <${Filter} name="from" type="datetime-local" label=${t('from')} />
         <${Filter} name="to" type="datetime-local" label=${t('to')} />
         ${hasOrder(queue) && html`<${Choice} name="order" label=${t('order')} options=${[['', t('order.newest')], ['oldest', t('order.oldest')]]} />`}
         <${Choice} name="rows" label=${t('rows.a.page')} options=${ROWS.map((rows, at) => [at ? String(rows) : '', String(rows)])} />
-      </div></details>
+      <//>
       ${filtered && html`<a href=${changed({ ...Object.fromEntries(FILTERS.map((name) => [name, undefined])), page: undefined })}>${t('clear')}</a>`}
-      ${queue === 'DEAD' && html`<a href=${changed({ by: byError ? undefined : 'error' })}>${t(byError ? 'by.run' : 'by.error')}</a>`}
+      ${queue === 'DEAD' && html`<a href=${changed({ by: byError ? undefined : 'error', page: undefined })}>${t(byError ? 'by.run' : 'by.error')}</a>`}
     </form>
     <${Trouble} error=${error} stale=${Boolean(data)} />
-    ${picked.size > 0 && html`<${Picked} picked=${picked} names=${names} onClear=${() => pick(new Set())}>
+    ${picked.size > 0 && html`<${Picked} picked=${picked} names=${actionsOf(queue)} onClear=${() => pick(new Set())}>
       ${more && rows.every((/** @type {any} */ row) => picked.has(keyOf(row))) && html`<button type="button" onClick=${all}>${found ? t('finding', { count: number(found) }) : t('pick.matching', { count: data?.total ? number(data.total) : '' })}</button>`}<//>`}
     ${data && !rows.length && html`<${Card}><${Empty} title=${t(data.next_page_token ? 'jobs.no.match.yet' : filtered || more ? 'jobs.no.match' : 'jobs.none')}>
       ${data.next_page_token && html`<button type="button" class="main" disabled=${found > 0} onClick=${further}>${t(found ? 'looking' : 'look.further')}</button>`}

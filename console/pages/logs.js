@@ -6,7 +6,7 @@ import { useLive } from '../app/live.js'
 import { asked, changed } from '../app/route.js'
 import { instant } from '../app/show.js'
 import { t, term } from '../app/words.js'
-import { Card, Empty, Filter, GroupFilter, Heading, Pager, Trouble, useGroups } from '../parts/basics.js'
+import { Card, Empty, Filter, GroupFilter, Heading, MoreFilters, Pager, Trouble, useGroups } from '../parts/basics.js'
 import { lookFurther } from '../parts/further.js'
 import { Follow, Line } from '../parts/lines.js'
 import { explained, say } from '../parts/notes.js'
@@ -18,7 +18,8 @@ export default function Logs() {
   const filter = {
     'filter.node_group': asked('group'),
     'filter.task_id': asked('task'),
-    'filter.job_id': asked('job'),
+    // The API takes a job or a run, not both. A run of that job implies the job.
+    'filter.job_id': asked('run').startsWith(`${asked('job')}/`) ? '' : asked('job'),
     'filter.run_id': asked('run'),
     'filter.types': asked('type') ? [asked('type')] : [],
     'filter.level_min': asked('level'),
@@ -43,12 +44,12 @@ export default function Logs() {
       <${Filter} name="job" label=${t('job.id')} />
       <${Filter} name="type" label=${t('event')} options=${TYPES.map((type) => [type, term('log', type)])} />
       <${Filter} name="level" label=${t('level')} options=${['INFO', 'WARN', 'ERROR']} />
-      <details open=${['from', 'to', 'success', 'tasktracker', 'run'].some(asked)}><summary>${t('more')}</summary><div class="filters">
+      <${MoreFilters} filters=${['success', 'tasktracker', 'run', ...(following ? [] : ['from', 'to'])]}>
         <${Filter} name="success" label=${t('outcome')} options=${[['true', t('good')], ['false', t('bad')]]} />
         <${Filter} name="tasktracker" label=${t('tasktracker')} />
         <${Filter} name="run" label=${t('run')} />
         ${!following && html`<${Filter} name="from" type="datetime-local" label=${t('from')} /><${Filter} name="to" type="datetime-local" label=${t('to')} />`}
-      </div></details>
+      <//>
     </form>
     <${Trouble} error=${error} stale=${Boolean(data)} />
     <${Card} class="tall">${

@@ -178,6 +178,12 @@ export function Filter({ name, label, type = 'search', options, suggest, always 
   </select></label>`
 }
 
+/** Less common filters. They are expanded while any is set, and the summary counts those that are. @param {{filters: string[], options?: string[], children?: any}} props */
+export function MoreFilters({ filters, options = [], children }) {
+  const active = filters.filter(asked).length
+  return html`<details open=${active > 0 || options.some(asked)}><summary>${active ? t('more.active', { count: active }) : t('more')}</summary><div class="filters">${children}</div></details>`
+}
+
 /** How something is shown, kept in the address; the first one needs no word there. @param {{name: string, label: string, options: [string, string][]}} props */
 export const Choice = ({ name, label, options }) => html`<label class="filter"><span>${label}</span><select onChange=${(/** @type {any} */ event) => ask({ [name]: event.target.value, page: undefined })}>
   ${options.map(([value, text]) => html`<option value=${value} selected=${asked(name) === value}>${text}</option>`)}</select></label>`

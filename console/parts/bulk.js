@@ -1,14 +1,15 @@
 // Acts on many jobs. What is meant is a list of ids that this page keeps, so that neither a leader that dies nor a reload stops it.
 import { signal } from '@preact/signals'
-import { act, freshKey, readText } from '../app/api.js'
+import { act, freshKey } from '../app/api.js'
 import { html } from '../app/html.js'
 import { acts } from '../app/live.js'
-import { exact, number } from '../app/show.js'
+import { number } from '../app/show.js'
 import { t } from '../app/words.js'
 import { HARM, OF_RUNS, refusal } from './acts.js'
 import { Copy } from './basics.js'
 import { Button } from './button.js'
 import { confirm, explained, reasonField, say } from './notes.js'
+import { JobTargets } from './targets.js'
 
 /** @typedef {import('./acts.js').Name} Name */
 /**
@@ -17,8 +18,6 @@ import { confirm, explained, reasonField, say } from './notes.js'
  * stands still.
  */
 
-const MOST = 100_000
-const PAGE = 1000
 const STEP = 250
 /** Of each reason the ids of so many are shown. */
 const SHOWN = 200
@@ -48,38 +47,6 @@ export const select = (filter) => {
   return act('/v1/jobs/select', nested)
 }
 
-/** The objects of a list, each as its text has it: JavaScript would round their numbers. @param {string} list */
-function objects(list) {
-  const found = []
-  let [depth, start] = [0, 0]
-  for (const { 0: token, index } of list.matchAll(/"(?:[^"\\]|\\.)*"|[{}]/g)) {
-    if (token === '{' && ++depth === 1) start = index
-    if (token === '}' && --depth === 0) found.push(list.slice(start, index + 1))
-  }
-  return found
-}
-
-/** All that a filter gives now, as a file with one job a line. @param {Record<string, any>} filter @param {(found: number) => void} progress */
-export async function download(filter, progress) {
-  /** @type {string[]} */
-  const jobs = []
-  let token
-  // One more than the file takes tells that more match.
-  do {
-    const text = await readText('/v1/jobs', { ...filter, page_size: PAGE, page_token: token })
-    jobs.push(...objects(exact(text, ['jobs']) ?? ''))
-    token = JSON.parse(text).next_page_token
-    progress(jobs.length)
-  } while (token && jobs.length <= MOST)
-  if (jobs.length > MOST) say('odd', t('export.most', { count: number(MOST) }))
-  const lines = jobs.slice(0, MOST).map((job) => `${job}\n`)
-  const link = document.createElement('a')
-  link.href = URL.createObjectURL(new Blob(lines, { type: 'application/jsonl' }))
-  link.download = 'jobs.jsonl'
-  link.click()
-  setTimeout(() => URL.revokeObjectURL(link.href), 10_000)
-}
-
 /** Once as it begins and once as the page goes: steps that were done since are asked for again, and answer the same. */
 function keep() {
   if (!work.peek()) return
@@ -98,15 +65,19 @@ function forget() {
   sessionStorage.removeItem(WORK)
 }
 
-/** @param {Name} name @param {string[]} picked */
-async function begin(name, picked) {
+/** @param {Name} name @param {string[]} picked @param {() => void} onStart */
+async function begin(name, picked, onStart) {
   if (running) return say('odd', t('bulk.busy'))
   // Of a job with many runs that were picked, the job is meant once.
   const targets = OF_RUNS.has(name) ? picked : [...new Set(picked.map((id) => id.split('/')[0]))]
   const what = t(`act.${name}`)
   const count = number(targets.length)
-  const answer = await confirm({ title: t(OF_RUNS.has(name) ? 'ask.runs' : 'ask.jobs', { what, count }), text: t('ask.many.more'), fields: [reasonField()], action: what, harm: HARM.has(name) })
+  const widens = !OF_RUNS.has(name) && picked.some((id) => id.includes('/'))
+  const text = html`${widens && html`<strong>${t('bulk.whole.jobs')}</strong> `}${t(`bulk.effect.${name}`)}`
+  const body = html`<${JobTargets} ids=${targets} /><small class="faint">${t('ask.many.more')}</small>`
+  const answer = await confirm({ title: t(OF_RUNS.has(name) ? 'ask.runs' : 'ask.jobs', { what, count }), text, body, fields: [reasonField()], action: what, harm: HARM.has(name) })
   if (!answer || running) return
+  onStart()
   ids = targets
   work.value = { name, reason: answer.reason, key: freshKey(), began: Date.now(), of: ids.length, asked: 0, refused: {} }
   keep()
@@ -147,7 +118,7 @@ const summary = (of) => t('bulk.done', { what: t(`act.${of.name}`), done: number
 /** What to do with what is picked. @param {{picked: Set<string>, names: Name[], onClear: () => void, children?: any}} props */
 export const Picked = ({ picked, names, onClear, children }) => html`<div class="picked-bar" role="region" aria-label=${t('picked')}>
   <strong>${t('picked.count', { count: number(picked.size) })}</strong>${children}
-  ${names.map((name) => html`<${Button} needs="SUBMIT" onClick=${() => begin(name, [...picked])}>${t(`act.${name}`)}<//>`)}
+  ${names.map((name) => html`<${Button} needs="SUBMIT" onClick=${() => begin(name, [...picked], onClear)}>${t(`act.${name}`)}<//>`)}
   <button type="button" class="quiet" onClick=${onClear}>${t('clear')}</button>
 </div>`
 

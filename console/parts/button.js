@@ -29,5 +29,7 @@ export function Button({ needs, type = 'button', onClick, children, ...more }) {
     event.preventDefault()
     say('odd', why)
   }
-  return html`<button ...${more} type=${type} title=${why || more.title} aria-disabled=${why ? 'true' : undefined} aria-description=${why || undefined} onClick=${why ? refuse : onClick}>${children}</button>`
+  // The second click of a double click must not repeat the action.
+  const press = (/** @type {MouseEvent} */ event) => (event.detail > 1 ? event.preventDefault() : onClick?.())
+  return html`<button ...${more} type=${type} title=${why || more.title} aria-disabled=${why ? 'true' : undefined} aria-description=${why || undefined} onClick=${why ? refuse : press}>${children}</button>`
 }

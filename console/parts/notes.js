@@ -61,7 +61,7 @@ export const Notes = () => html`<div class="notes" role="status" aria-live="poli
 )}</div>`
 
 /** @typedef {{name: string, label: string, value?: string, type?: string, hint?: string, required?: boolean, pattern?: string, options?: [string, string][]}} Field */
-/** @typedef {{title: string, text?: any, fields?: Field[], action: string, harm?: boolean}} Question */
+/** @typedef {{title: string, text?: any, body?: any, fields?: Field[], action: string, harm?: boolean}} Question */
 
 /** @type {import('@preact/signals').Signal<(Question & {answer: (values: Record<string, string> | null) => void}) | null>} */
 const question = signal(null)
@@ -112,6 +112,7 @@ export function Questions() {
     <form onSubmit=${submit}>
       <h2 id="question">${asked.title}</h2>
       ${asked.text && html`<p>${asked.text}</p>`}
+      ${asked.body}
       ${asked.fields?.map(
         ({ name, label, value = '', type = 'text', hint, required, pattern, options }) => html`<div class="field"><label><span>${label}</span>
           ${

@@ -28,8 +28,18 @@ function shape(run, present) {
   return { start, end: Math.max(start, end), bars: (run.attempts ?? []).map((/** @type {any} */ attempt) => ({ attempt, from: ms(attempt.dispatch_time, start), to: ms(attempt.end_time, present) })) }
 }
 
-/** @param {{runs: any[], jobId: string, group: string}} props */
-export function Runs({ runs, jobId, group }) {
+/** Whether a run is in the dead queue. @param {any} run */
+export const isUnresolved = (run) => run?.state === 'DEAD' && !run.retried_by && !run.dismissed
+
+/** @param {{id: string}} props */
+const RunLink = ({ id }) => html`<a href=${`/jobs/${id.split('/')[0]}?open=${encodeURIComponent(id)}`}>${id}</a>`
+
+/** Which run retried this one, or that it was dismissed. @param {{run?: any}} props */
+export const Resolution = ({ run }) =>
+  run?.retried_by ? html`<span class="faint">${t('retried.by')} <${RunLink} id=${run.retried_by} /></span>` : run?.dismissed ? html`<span class="faint">${t('dismissed')}</span>` : null
+
+/** @param {{runs: any[], group: string}} props */
+export function Runs({ runs, group }) {
   const present = now.value
   const shapes = new Map(runs.map((run) => [run.run_id, shape(run, present)]))
   const longest = Math.max(200, ...[...shapes.values()].map(({ start, end }) => end - start))
@@ -54,14 +64,14 @@ export function Runs({ runs, jobId, group }) {
           </span>
           <span class="took">${run.attempts?.length ? span(bars.reduce((/** @type {number} */ sum, /** @type {any} */ bar) => sum + bar.to - bar.from, 0)) : ''}</span>
         </button>
-        ${unfolded && html`<${Run} run=${run} jobId=${jobId} group=${group} />`}
+        ${unfolded && html`<${Run} run=${run} group=${group} />`}
       </div>`
     })}
   </div>`
 }
 
-/** @param {{run: any, jobId: string, group: string}} props */
-function Run({ run, jobId, group }) {
+/** @param {{run: any, group: string}} props */
+function Run({ run, group }) {
   const { data } = useLive(
     async (signal) => {
       const text = await readText(`${jobPath(run.run_id)}/result`, { timeout: '1ms' }, signal)
@@ -84,13 +94,16 @@ function Run({ run, jobId, group }) {
     <div class="acts">
       ${run.state === 'EXECUTING' && html`<${Act} name="terminate" id=${run.run_id} />`}
       ${final && html`<${Act} name="retry" id=${run.run_id} />`}
-      <a href=${`/logs?job=${jobId}&run=${encodeURIComponent(run.run_id)}`}>${t('run.log')}</a>
+      ${isUnresolved(run) && html`<${Act} name="dismiss" id=${run.run_id} />`}
+      <a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('run.log')}</a>
     </div>
     <${Facts} of=${[
       [t('planned'), dateTime(run.planned_time)],
       [t('run.waited'), bars[0] && span(bars[0].from - start)],
       [t('due'), run.state === 'WAITING' && run.due_time && dateTime(run.due_time)],
       [t('ended.at'), run.end_time && dateTime(run.end_time)],
+      [t('retried.by'), run.retried_by && html`<${RunLink} id=${run.retried_by} />`],
+      [t('dismissed'), run.dismissed && t('yes')],
       [t('retries'), run.retries || ''],
       [t('reclaims'), run.reclaims || ''],
       [t('revision'), run.revision],

@@ -36,7 +36,8 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js" "pages/groups.js" "pages/job.js"
     "pages/jobs.js" "pages/logs.js" "pages/monitor.js" "pages/new.js" "pages/overview.js" "pages/tasktrackers.js"
     "parts/acts.js" "parts/basics.js" "parts/builder.js" "parts/bulk.js" "parts/button.js" "parts/chart.js" "parts/counts.js"
-    "parts/draft.js" "parts/further.js" "parts/lines.js" "parts/login.js" "parts/notes.js" "parts/runs.js" "parts/schedule.js"
+    "parts/draft.js" "parts/export.js" "parts/further.js" "parts/lines.js" "parts/login.js" "parts/notes.js" "parts/runs.js"
+    "parts/schedule.js" "parts/targets.js"
     "vendor/README.md" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js" "vendor/signals-core.js" "vendor/signals.js"
     "words/en.js" "words/zh-said.js" "words/zh.js"
 };

@@ -123,10 +123,23 @@ story('an exported job is written as the API tells it, digit by digit', async (r
   const jobs = [await ended(call, 'exported', { kind: 'echo', payload }), await ended(call, 'exported', { kind: 'echo', payload: '}' })]
   await reader.page.goto('/jobs?task=exported')
   const lines = await exported(reader)
-  const told = await fetch(new URL('/v1/jobs?task_id_prefix=exported&newest_first=true', reader.page.url())).then((answer) => answer.text())
   assert.equal(lines.length, jobs.length)
-  assert.ok(told.startsWith(`{"jobs":[${lines.join()}]`), `${lines.join('\n')}\nis not what was told:\n${told}`)
-  assert.ok(lines.some((line) => line.includes(`"result":${payload}`)))
+  for (const [at, { id }] of jobs.toReversed().entries()) {
+    // Only the response for a single job has its counts.
+    const response = await fetch(new URL(`/v1/jobs/${id}`, reader.page.url())).then(async (answer) => (await answer.text()).replace(/,"counts":\{.*?\}/, ''))
+    assert.ok(response.startsWith(`{"job":${lines[at]}`), `${lines[at]}\ndiffers from the response:\n${response}`)
+  }
+  for (const field of ['payload', 'result']) assert.ok(lines.some((line) => line.includes(`"${field}":${payload}`)), field)
+})
+
+story('an export of runs has their payloads, and reports jobs that were deleted meanwhile', async (reader, call) => {
+  const payload = "$& $' costs $1"
+  const [kept, deleted] = [await ended(call, 'with-payload', { kind: 'echo', payload }), await ended(call, 'with-payload', { kind: 'echo' })]
+  await reader.page.goto('/jobs?queue=FINISHED&task=with-payload')
+  await reader.page.route(`**/v1/jobs/${deleted.id}`, (route) => call('DELETE', `/v1/jobs/${deleted.id}`).then(() => route.continue()))
+  const rows = (await exported(reader)).map((line) => JSON.parse(line))
+  assert.deepEqual(rows.map((row) => [row.run.run_id, row.spec.payload]), [[`${kept.id}/0`, payload]])
+  await reader.sees('was removed during the export: 1')
 })
 
 story('an export that has not all that match says so', async (reader, call) => {
@@ -136,4 +149,33 @@ story('an export that has not all that match says so', async (reader, call) => {
   await reader.page.goto('/jobs?task=many-more')
   assert.equal((await exported(reader)).length, 100_000)
   await reader.sees('100,000 are in the file, which is the most at a time; more match.')
+})
+
+// At 22:00 in Berlin on the day before the clocks go forward. In UTC the first due time would be tomorrow.
+const EVENING = '2090-03-25T22:00:00+01:00'
+const DAYS = { '2090-03-27T00:30:00+02:00': 'in 2 days', '2090-03-26T23:30:00+02:00': 'tomorrow', '2090-03-24T21:00:00+01:00': 'yesterday', '2090-03-23T23:00:00+01:00': '2 days ago' }
+
+story('"tomorrow" and "yesterday" are calendar days in the time zone of the browser', async ({ page }) => {
+  const script = await page.locator('script[src]').evaluate((main) => new URL('show.js', main.src).href)
+  const labels = await page.evaluate(async ([script, now, times]) => {
+    const { relative } = await import(script)
+    return times.map((time) => relative(Date.parse(time), Date.parse(now)))
+  }, [script, EVENING, Object.keys(DAYS)])
+  assert.deepEqual(labels, Object.values(DAYS))
+}, { timezoneId: 'Europe/Berlin' })
+
+story('a filter that a tab does not show does not apply there', async ({ page, click }, call) => {
+  const { task } = await submit(call, 'unfiltered', { cron: { expression: '0 0 2 1 1 ?' } })
+  await page.goto(`/jobs?queue=FINISHED&state=FAILED&type=REPEAT&task=${task}`)
+  await click(page.getByRole('navigation', { name: 'Queues' }).getByRole('link', { name: 'Cron' }))
+  await page.locator('a.row', { hasText: task }).waitFor()
+  await page.locator('.tabs [aria-current] .count', { hasText: /^1$/ }).waitFor()
+})
+
+story('collapsed filters show how many of them are active', async ({ page }) => {
+  for (const path of ['/jobs', '/logs']) {
+    await page.goto(`${path}?tasktracker=nobody`)
+    await page.getByText('More (1 active)').click()
+    await page.getByLabel('TaskTracker', { exact: true }).waitFor({ state: 'hidden' })
+  }
 })

@@ -1,0 +1,84 @@
+// Exports a job list as JSON Lines. Rows are copied as text, because JavaScript would round the numbers in payloads and results.
+import { ApiError, jobPath, readText } from '../app/api.js'
+import { exact, number } from '../app/show.js'
+import { t } from '../app/words.js'
+import { say } from './notes.js'
+
+/** The same limit as for a selection. */
+const ROWS_MAX = 100_000
+const PAGE_SIZE = 1000
+/** A browser opens six connections to a host, and the page needs two for itself. */
+const PARALLEL_READS = 4
+/** Each progress report renders the page again. A multiple of PARALLEL_READS. */
+const PROGRESS_ROWS = 200
+
+/** Saves the rows that match a filter, with their payloads. @param {Record<string, any>} filter @param {(rows: number) => void} progress */
+export async function download(filter, progress) {
+  /** One per page, so that the browser can move large payloads out of memory. @type {Blob[]} */
+  const parts = []
+  let [listed, exported] = [0, 0]
+  let token
+  // Listing one row more than the limit shows that the export is incomplete.
+  do {
+    const text = await readText('/v1/jobs', { ...filter, page_size: PAGE_SIZE, page_token: token })
+    const rows = objects(exact(text, ['jobs']) ?? '')
+    const lines = await withPayloads(rows.slice(0, ROWS_MAX - listed), (done) => progress(listed + done))
+    parts.push(new Blob(lines.map((line) => `${line}\n`)))
+    listed += rows.length
+    exported += lines.length
+    token = JSON.parse(text).next_page_token
+  } while (token && listed <= ROWS_MAX)
+  const removed = Math.min(listed, ROWS_MAX) - exported
+  if (removed) say('odd', t('export.removed', { count: number(removed) }))
+  if (listed > ROWS_MAX) say('odd', t('export.most', { count: number(exported) }))
+  const link = document.createElement('a')
+  link.href = URL.createObjectURL(new Blob(parts, { type: 'application/jsonl' }))
+  link.download = 'jobs.jsonl'
+  link.click()
+  setTimeout(() => URL.revokeObjectURL(link.href), 10_000)
+}
+
+/** Splits the text of a JSON array into the texts of its objects. @param {string} list */
+function objects(list) {
+  const found = []
+  let [depth, start] = [0, 0]
+  for (const { 0: token, index } of list.matchAll(/"(?:[^"\\]|\\.)*"|[{}]/g)) {
+    if (token === '{' && ++depth === 1) start = index
+    if (token === '}' && --depth === 0) found.push(list.slice(start, index + 1))
+  }
+  return found
+}
+
+/**
+ * Lists omit payloads, so each row gets the spec of its job. Rows whose job was removed in the meantime are dropped.
+ * @param {string[]} rows @param {(done: number) => void} progress
+ */
+async function withPayloads(rows, progress) {
+  /** Several runs of one job share one read. @type {Map<string, Promise<string | undefined>>} */
+  const specs = new Map()
+  /** @param {string} row */
+  const complete = async (row) => {
+    const partial = exact(row, ['spec'])
+    if (!partial) return row
+    const { job_id } = JSON.parse(row)
+    if (!specs.has(job_id)) specs.set(job_id, specOf(job_id))
+    const spec = await specs.get(job_id)
+    return spec ? row.replace(partial, () => spec) : ''
+  }
+  const lines = []
+  for (let at = 0; at < rows.length; at += PARALLEL_READS) {
+    if (at % PROGRESS_ROWS === 0) progress(at + 1)
+    lines.push(...(await Promise.all(rows.slice(at, at + PARALLEL_READS).map(complete))))
+  }
+  return lines.filter(Boolean)
+}
+
+/** @param {string} jobId */
+async function specOf(jobId) {
+  try {
+    return exact(await readText(jobPath(jobId)), ['job', 'spec'])
+  } catch (error) {
+    if (error instanceof ApiError && error.reason === 'JOB_NOT_FOUND') return undefined
+    throw error
+  }
+}

@@ -1,0 +1,31 @@
+// Lists the targets of a bulk action in its confirmation dialog.
+import { read } from '../app/api.js'
+import { html } from '../app/html.js'
+import { useLive } from '../app/live.js'
+import { asked } from '../app/route.js'
+import { number } from '../app/show.js'
+import { t } from '../app/words.js'
+import { Copy } from './basics.js'
+import { Schedule } from './schedule.js'
+
+/** The dialog lists this many targets, which keeps the lookup to one short URL. The ids of all can be copied. */
+const LISTED_MAX = 50
+
+/** @param {{ids: string[], describe: (id: string) => any}} props `describe` returns the content that precedes an id */
+export const Targets = ({ ids, describe }) => html`<div class="targets">
+  <ul tabindex="0" aria-label=${t('bulk.targets')}>${ids.slice(0, LISTED_MAX).map((id) => html`<li key=${id}>${describe(id)} <span class="faint id">${id}</span></li>`)}</ul>
+  ${ids.length > LISTED_MAX && html`<p>${t('bulk.unlisted', { count: number(ids.length - LISTED_MAX) })} <${Copy} text=${ids.join('\n')} /></p>`}
+</div>`
+
+/** The ids appear at once. Task ids, node groups and schedules follow when they have been read. @param {{ids: string[]}} props ids of jobs or runs */
+export function JobTargets({ ids }) {
+  const jobOf = (/** @type {string} */ id) => id.split('/')[0]
+  const job_ids = [...new Set(ids.slice(0, LISTED_MAX).map(jobOf))]
+  const { data } = useLive((signal) => read('/v1/jobs', { job_ids, node_group: asked('group'), page_size: LISTED_MAX }, signal), [ids], 0)
+  /** @param {string} id */
+  const describe = (id) => {
+    const spec = data?.jobs.find((/** @type {any} */ job) => job.job_id === jobOf(id))?.spec
+    return spec && html`<b>${spec.task_id}</b> <span>${spec.node_group}</span> ${(spec.cron || spec.repeat) && html`<span><${Schedule} spec=${spec} /></span>`}`
+  }
+  return html`<${Targets} ids=${ids} describe=${describe} />`
+}
