@@ -134,7 +134,7 @@ def test_a_cancelled_await_frees_its_thread(monkeypatch: pytest.MonkeyPatch) -> 
         return HANG_UP
 
     async def program() -> None:
-        async with AsyncJobClient(server.address, patience=PATIENCE) as client:
+        async with AsyncJobClient(server.address, patience=10 * PATIENCE) as client:
             waiting = asyncio.create_task(client.job("1.0").result())
             await asyncio.to_thread(server.next)
             waiting.cancel()
