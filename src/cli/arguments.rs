@@ -11,9 +11,8 @@ use clap::{Arg, ArgMatches, Command, Error, FromArgMatches as _};
 
 use super::failure::Failure;
 use super::output::warn;
-use super::suggest::nearest;
 use super::{Cli, advice, command, ineffective};
-use crate::domain::{FieldError, redact_tokens};
+use crate::domain::{FieldError, nearest_name, redact_tokens};
 
 /// The ids of the arguments that choose which objects a command applies to.
 const SELECTORS: [&str; 21] = [
@@ -140,7 +139,7 @@ fn resembles_flag(command: &Command, word: &str) -> bool {
     match name.strip_prefix("--") {
         Some(long) => {
             let known = || command.get_arguments().flat_map(long_names);
-            known().any(|name| name.starts_with(long)) || nearest(long, known()).is_some()
+            known().any(|name| name.starts_with(long)) || nearest_name(long, known()).is_some()
         }
         None => name.get(..2).is_some_and(|short| flag(command, short).is_some()),
     }

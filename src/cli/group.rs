@@ -6,9 +6,9 @@ use super::connect::{named, nodes};
 use super::failure::{Failure, Outcome};
 use super::json::{self, Shown};
 use super::output::{Column, Row, Shape, column, say, warn, wide};
-use super::suggest::nearest;
 use super::{Global, hold};
 use crate::client::JobClient;
+use crate::domain::nearest_name;
 use crate::wire::pb;
 
 /// See, pause, resume and delete node groups
@@ -109,7 +109,7 @@ pub(super) async fn warn_if_unknown(client: &JobClient, name: &str) {
     let used: Vec<&str> =
         listed.node_groups.iter().filter(is_used).map(|group| group.name.as_str()).collect();
     if !used.contains(&name) {
-        let hint = nearest(name, used)
+        let hint = nearest_name(name, used)
             .map_or_else(|| "see `raftsman group list`".to_owned(), |near| format!("did you mean {near:?}?"));
         warn(format_args!("node group {name:?} has no jobs and no TaskTrackers; {hint}"));
     }

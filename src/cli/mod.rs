@@ -66,7 +66,6 @@ mod reference;
 mod snapshot;
 mod span;
 mod stop;
-mod suggest;
 mod tasktracker;
 mod tls;
 mod version;
