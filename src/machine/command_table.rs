@@ -47,55 +47,55 @@ macro_rules! command_table {
 }
 
 command_table! {
-    // command      tag  level   lane     deduplication  audit
-    ClientOpen      1    FIRST   Request  Unneeded       No;
+    // command      tag  level       lane     deduplication  audit
+    ClientOpen      1    FIRST       Request  Unneeded       No;
     // There are too many submits to audit each one; a job records its submitter.
-    Submit          2    FIRST   Request  OwnKey         No;
-    Cancel          3    FIRST   Request  OwnKey         Yes;
-    Terminate       4    FIRST   Request  OwnKey         Yes;
-    Retry           5    FIRST   Request  OwnKey         Yes;
-    TrackerOnline   6    FIRST   Drain    Unneeded       No;
-    TrackerOffline  7    FIRST   Drain    Unneeded       No;
-    Dispatch        8    FIRST   Drain    Unneeded       No;
-    Return          9    FIRST   Drain    Unneeded       No;
-    Complete        10   FIRST   Drain    Unneeded       No;
-    Reclaim         11   FIRST   Drain    Unneeded       No;
-    Plan            12   FIRST   Drain    Unneeded       No;
-    Tick            13   FIRST   Drain    Unneeded       No;
-    BizLog          14   FIRST   Log      Unneeded       No;
-    Expire          15   FIRST   Drain    Unneeded       No;
-    SetLimits       16   FIRST   Request  Wrapped        Yes;
-    Suspend         20   FIRST   Request  OwnKey         Yes;
-    Resume          21   FIRST   Request  OwnKey         Yes;
-    Trigger         22   FIRST   Request  OwnKey         Yes;
-    Delete          23   FIRST   Request  OwnKey         Yes;
-    FeedbackHeard   26   FIRST   Drain    Unneeded       No;
-    FeedbackFailed  27   FIRST   Drain    Unneeded       No;
-    FeedbackRetry   28   FIRST   Request  Wrapped        Yes;
-    FeedbackDrop    29   FIRST   Request  Wrapped        Yes;
-    DeleteGroup     30   FIRST   Request  Wrapped        Yes;
-    Stats           32   FIRST   Log      Unneeded       No;
-    Update          34   FIRST   Request  OwnKey         Yes;
-    PauseQueue      35   FIRST   Request  Wrapped        Yes;
-    ResumeQueue     36   FIRST   Request  Wrapped        Yes;
-    Drain           37   FIRST   Request  Wrapped        Yes;
-    Undrain         38   FIRST   Request  Wrapped        Yes;
-    SetSlots        39   FIRST   Request  Wrapped        Yes;
-    SetAlarms       40   FIRST   Drain    Unneeded       No;
-    AlarmsTold      41   FIRST   Drain    Unneeded       No;
-    SilenceAlarm    42   FIRST   Request  Wrapped        Yes;
+    Submit          2    FIRST       Request  OwnKey         No;
+    Cancel          3    FIRST       Request  OwnKey         Yes;
+    Terminate       4    FIRST       Request  OwnKey         Yes;
+    Retry           5    FIRST       Request  OwnKey         Yes;
+    TrackerOnline   6    FIRST       Drain    Unneeded       No;
+    TrackerOffline  7    FIRST       Drain    Unneeded       No;
+    Dispatch        8    FIRST       Drain    Unneeded       No;
+    Return          9    FIRST       Drain    Unneeded       No;
+    Complete        10   FIRST       Drain    Unneeded       No;
+    Reclaim         11   FIRST       Drain    Unneeded       No;
+    Plan            12   FIRST       Drain    Unneeded       No;
+    Tick            13   FIRST       Drain    Unneeded       No;
+    BizLog          14   FIRST       Log      Unneeded       No;
+    Expire          15   FIRST       Drain    Unneeded       No;
+    SetLimits       16   FIRST       Request  Wrapped        Yes;
+    Suspend         20   FIRST       Request  OwnKey         Yes;
+    Resume          21   FIRST       Request  OwnKey         Yes;
+    Trigger         22   FIRST       Request  OwnKey         Yes;
+    Delete          23   FIRST       Request  OwnKey         Yes;
+    FeedbackHeard   26   FIRST       Drain    Unneeded       No;
+    FeedbackFailed  27   FIRST       Drain    Unneeded       No;
+    FeedbackRetry   28   FIRST       Request  Wrapped        Yes;
+    FeedbackDrop    29   FIRST       Request  Wrapped        Yes;
+    DeleteGroup     30   FIRST       Request  Wrapped        Yes;
+    Stats           32   FIRST       Log      Unneeded       No;
+    Update          34   FIRST       Request  OwnKey         Yes;
+    PauseQueue      35   FIRST       Request  Wrapped        Yes;
+    ResumeQueue     36   FIRST       Request  Wrapped        Yes;
+    Drain           37   FIRST       Request  Wrapped        Yes;
+    Undrain         38   FIRST       Request  Wrapped        Yes;
+    SetSlots        39   FIRST       Request  Wrapped        Yes;
+    SetAlarms       40   FIRST       Drain    Unneeded       No;
+    AlarmsTold      41   FIRST       Drain    Unneeded       No;
+    SilenceAlarm    42   FIRST       Request  Wrapped        Yes;
     // Nodes look for this command before they apply an entry, so it is never wrapped. A node that cannot read it must stop.
-    RaiseLevel      43   FIRST   Request  Unneeded       No;
+    RaiseLevel      43   FIRST       Request  Unneeded       No;
     // `Once` is audited if the command that it wraps is.
-    Once            44   ONCE    Request  OwnKey         No;
-    SetToken        45   TOKENS  Request  Wrapped        Yes;
-    By              46   AUDIT   Request  Unneeded       No;
-    Note            47   AUDIT   Request  Unneeded       Yes;
-    Forget          48   FORGET  Drain    Unneeded       No;
-    Dismiss         49   EXTENSIONS Request OwnKey       Yes;
+    Once            44   ONCE        Request  OwnKey         No;
+    SetToken        45   TOKENS      Request  Wrapped        Yes;
+    By              46   AUDIT       Request  Unneeded       No;
+    Note            47   AUDIT       Request  Unneeded       Yes;
+    Forget          48   FORGET      Drain    Unneeded       No;
+    Dismiss         49   EXTENSIONS  Request  OwnKey         Yes;
     // `Guarded` is audited if the command that it wraps is.
-    Guarded         55   EXTENSIONS Request OwnKey       No;
-    DispatchOnly    60   EXTENSIONS Drain Unneeded       No;
+    Guarded         55   EXTENSIONS  Request  OwnKey         No;
+    DispatchOnly    60   EXTENSIONS  Drain    Unneeded       No;
 }
 
 /// The leader's admission queues, the most urgent first.

@@ -16,6 +16,8 @@ pub use crate::machine::command_table::Lane;
 
 /// Places at which the requests of node groups are counted.
 const SHARES: usize = 256;
+/// The most log lines in one command, in bytes. Replicas reject a command above 16 MiB, so it must never reach the log.
+const LOG_COMMAND_BYTES_MAX: usize = 12 << 20;
 
 /// How many bytes may wait in each lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,8 +82,11 @@ impl Door {
     }
 
     /// # Errors
-    /// If the lane has no room for so many bytes; an empty lane lets anything in.
+    /// If the lane has no room for so many bytes; an empty lane lets anything in that fits a command.
     pub fn enter(&self, lane: Lane, bytes: usize) -> Result<Pass, Full> {
+        if lane == Lane::Log && bytes > LOG_COMMAND_BYTES_MAX {
+            return Err(Full);
+        }
         self.admit(lane, bytes)?;
         Ok(self.pass(lane, None, bytes))
     }
@@ -145,6 +150,11 @@ impl Door {
 }
 
 impl Pass {
+    /// A pass without weight, for an earlier part of the message that this pass covers.
+    pub(super) fn for_part(&self) -> Pass {
+        Pass { used: Arc::clone(&self.used), lane: self.lane, share: None, bytes: 0, since: self.since }
+    }
+
     /// When it was let in.
     pub(super) fn since(&self) -> Instant {
         self.since
@@ -211,6 +221,11 @@ mod tests {
         drop(first);
         let large = door.enter(Lane::Request, 500).map(|pass| pass.bytes);
         assert_eq!(large, Ok(500), "an empty lane takes even what is larger than it");
+    }
+
+    #[test]
+    fn log_lines_that_would_not_fit_a_command_are_dropped() {
+        assert_eq!(Door::new(LaneBytes::default()).enter(Lane::Log, 17 << 20).map(drop), Err(Full));
     }
 
     #[test]

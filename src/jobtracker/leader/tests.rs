@@ -441,3 +441,23 @@ fn suspects_occupy_a_quarter_of_the_tasktrackers_and_other_runs_pass_them() {
     term.hear(suspects[0].0, success(suspects[0].1[0]));
     assert_eq!(counts(&pushes(&mut term)), [1], "the next suspect runs alone");
 }
+
+#[test]
+fn a_large_report_of_results_becomes_commands_that_replicas_can_decode() {
+    let mut term = Term::begin();
+    let (stream, _inbox) = term.hello(&[]);
+    term.commit();
+    let FromTracker::Completed { mut results, has_room } = success(ExecutionId::from_u64(1)) else {
+        unreachable!()
+    };
+    results[0].outcome.result = vec![0; domain::limits::RESULT_BYTES_MAX].into();
+    term.hear(stream, FromTracker::Completed { results: vec![results[0].clone(); 300], has_room });
+    let mut completed = 0;
+    for command in term.commit() {
+        let decoded = crate::machine::codec::decode_command(crate::machine::codec::encode_command(&command));
+        if let Command::Complete(complete) = decoded.expect("replicas can decode it") {
+            completed += complete.results.len();
+        }
+    }
+    assert_eq!(completed, 300);
+}

@@ -40,6 +40,9 @@ pub(super) struct Stream {
     pub(super) outbox: Outbox,
 }
 
+/// A message with more bytes of results is split into several commands: replicas reject a command above 16 MiB.
+const COMPLETE_BYTES_MAX: usize = 2 << 20;
+
 impl Leading {
     pub(super) fn hello(&mut self, hello: Hello, outbox: Outbox, stream: u64) -> Result<(), BaseError> {
         let known = self.machine.read().tables().tracker_row(&hello.node_group, &hello.identity)?;
@@ -159,15 +162,27 @@ impl Leading {
         let said = |origin: &Origin| matches!(origin, Origin::BizLogs { session: by, .. } if *by == session);
         self.lanes.promote_logs(said);
         self.gather(session, &results);
-        let executions = results.iter().map(|result| result.execution).collect();
         let completion = |result: ExecutionResult| Completion {
             execution: result.execution,
             run: result.run.unwrap_or_default(),
             outcome: result.outcome,
             resent: result.resent,
         };
-        let command = Command::Complete(Complete { results: results.into_iter().map(completion).collect() });
-        self.lanes.push(Lane::Drain, command, Origin::Completed { session, executions, _pass: pass });
+        let mut push = |results: Vec<Completion>, pass| {
+            let executions = results.iter().map(|result| result.execution).collect();
+            let origin = Origin::Completed { session, executions, _pass: pass };
+            self.lanes.push(Lane::Drain, Command::Complete(Complete { results }), origin);
+        };
+        let (mut part, mut bytes) = (Vec::with_capacity(results.len()), 0);
+        for result in results {
+            if bytes >= COMPLETE_BYTES_MAX {
+                push(std::mem::take(&mut part), pass.for_part());
+                bytes = 0;
+            }
+            bytes += result.outcome.result.len() + result.outcome.error.len();
+            part.push(completion(result));
+        }
+        push(part, pass);
     }
 
     /// A result that comes again, on another stream, is gathered again: the series may show it twice, the tables do not.
