@@ -581,6 +581,7 @@ mod tests {
                 ),
                 secret_params: {},
                 submitted_by: "",
+                extension: {},
             }
         "#]]
         .assert_eq(&format!("{spec:#?}\n"));
