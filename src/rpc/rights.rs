@@ -135,7 +135,7 @@ pub(super) fn affects_all_kinds(service: &str, method: &str) -> bool {
     service == "NodeService" && of_call(service, method) != Need::Right(Right::See)
 }
 
-/// Calls that check each job when they reach it: commands through `machine::guard`, lists by filtering. For these, a job that is
+/// Calls that check each job when they reach it: commands through `machine::guard`, the others by filtering. For these, a job that is
 /// gone must not fail the whole call or its retry.
 pub(super) fn checks_each_job(service: &str, method: &str) -> bool {
     matches!(
@@ -153,6 +153,8 @@ pub(super) fn checks_each_job(service: &str, method: &str) -> bool {
                 | "Update"
                 | "ListJobs"
         ) | ("SelectionService", "SelectJobs" | "ActOnJobs")
+            | ("TaskTrackerService", "Complete")
+            | ("JobClientService", "RetryFeedback" | "DropFeedback")
     )
 }
 

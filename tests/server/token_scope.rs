@@ -284,6 +284,10 @@ impl World {
             let api = if call == "Listen" { &at_leader } else { &self.user };
             let result = api.call(call, request.clone()).await;
             let shown = format!("{result:?}");
+            if shown.contains("finish-upgrade") {
+                // The call does not exist at this feature level.
+                continue;
+            }
             let names_a_job = call == "SelectJobs" && shown.contains(&format!("\"{}\"", self.waiting));
             if result.err().map(|fault| fault.reason) != expected || shown.contains(SECRET) || names_a_job {
                 wrong.push(format!("{call} {request}: {shown}"));
@@ -318,6 +322,12 @@ async fn retries_and_bulk_steps_work_within_the_scope_and_the_log_has_the_guard_
         for _ in 0..2 {
             assert_eq!(user.ok("Delete", delete.clone()).await["outcome"], "DELETED");
         }
+        let late = json!({ "execution": "1", "action": "EXECUTE_SUCCESS", "run_id": format!("{own}/0") });
+        let completed = user.ok("Complete", tasktracker("spare", "w", json!({ "results": [late] }))).await;
+        assert_eq!(
+            completed["answers"][0]["outcome"], "STALE",
+            "a deleted job must not fail a batch of results"
+        );
         let left = user.submit(own_job("left", json!({ "trigger_delay": "1h" }))).await;
         let step = user.ok("ActOnJobs", json!({ "act": "SUSPEND", "ids": [own, left, waiting] })).await;
         assert_eq!(step["done"], 1, "{step}");
@@ -370,8 +380,9 @@ async fn a_job_that_leaves_the_scope_disappears_from_open_calls() {
         user.open("TailLogs", json!({ "filter": { "job_id": own } })).await.expect("it is allowed");
     let leave = async {
         tail.next().await.expect("the stream begins with its position");
-        let moved = json!({ "job_id": own, "job": { "node_group": "payroll" }, "update_mask": "node_group" });
-        admin.ok("Update", moved).await;
+        let moved =
+            json!({ "job_id": own, "job": { "node_group": "elsewhere" }, "update_mask": "node_group" });
+        assert_eq!(admin.ok("Update", moved).await["outcome"], "UPDATED");
         admin.ok("Cancel", json!({ "job_id": own, "reason": SECRET })).await;
         let back = user.submit(own_job("marker", json!({}))).await;
         admin.ok("GetJob", json!({ "job_id": back })).await["read"]["read_index"]
@@ -382,7 +393,7 @@ async fn a_job_that_leaves_the_scope_disappears_from_open_calls() {
     assert_eq!(waited.map_err(|fault| fault.reason), Err(Reason::JobNotFound));
     loop {
         let message = tail.next().await.expect("it is open").expect("it continues");
-        assert!(!message.to_string().contains("payroll"), "{message}");
+        assert!(!message.to_string().contains("elsewhere"), "{message}");
         let position = text(&message["token"]).split('-').next().and_then(|index| index.parse::<u64>().ok());
         if position >= Some(index) {
             break;
