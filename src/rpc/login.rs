@@ -62,7 +62,7 @@ async fn login(
         return http::refused(&Fault::not_applied(Reason::Busy, text).retry_after(TRIES_WITHIN));
     }
     let text = String::from_utf8_lossy(&body);
-    match desk.tracker.caller(&text) {
+    match desk.tracker.authenticate(&text).await {
         Ok(_) => desk.cookie(text.trim(), LASTS_SECONDS),
         Err(why) => {
             if let Some(from) = from {
