@@ -67,8 +67,8 @@ async fn secret_params(server: &Server, submitter: &JobClient) -> Checked {
     ensure!(seen == (Some("hunter2".into()), 0, 0, "secured-1".into()), "{seen:?}");
     let read = submitter.get(job.id()).await?;
     ensure!(read.submitted_by == "shop");
-    let shown = read.spec.unwrap_or_default().secret_params;
-    ensure!(shown.get("key").is_some_and(|value| value != "hunter2"), "{shown:?}");
+    let spec = read.spec.context("the job has no spec")?;
+    ensure!(spec.secret_params.is_empty() && spec.params.is_empty(), "{spec:?}");
     let _ = stop.send(());
     Ok(running.await??)
 }
