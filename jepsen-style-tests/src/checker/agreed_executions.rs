@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::case::Case;
 use super::finding::Finding;
+use super::trace::Execution;
 use super::words::Id;
 use crate::history::ExecEvent;
 
@@ -55,13 +56,22 @@ fn seen_is_agreed(case: &Case<'_>, finding: &mut Finding) {
             ));
         }
         let due_ms = exec.due_ns.div_euclid(1_000_000);
-        if due_ms != agreed.due {
+        if due_ms != agreed.due && !is_planned_time_of_original(case, agreed, due_ms) {
             finding.violation(format!(
                 "{} saw {} due at {}; in the log it is due {} ms since 1970",
                 exec.tracker, agreed.id, exec.due, agreed.due
             ));
         }
     }
+}
+
+/// From feature level 7 on, a manual retry shows the planned time of the run that it retries. If no TaskTracker saw that run, its
+/// planned time is only known to be earlier.
+fn is_planned_time_of_original(case: &Case<'_>, retry: &Execution, seen_ms: i64) -> bool {
+    let Some(original) = case.trace.retry_of.get(&retry.run) else { return false };
+    let original = original.map(|run| run.to_string());
+    let seen = case.evidence.execs.iter().rfind(|exec| Some(&exec.run) == original.as_ref());
+    seen.map_or(seen_ms < retry.due, |exec| exec.due_ns.div_euclid(1_000_000) == seen_ms)
 }
 
 fn dispatches_are_in_order(case: &Case<'_>, finding: &mut Finding) {

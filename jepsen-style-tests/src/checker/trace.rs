@@ -11,6 +11,8 @@ use super::words::{Id, RunRef};
 
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
+    /// Each run that a manual retry made, and the run that it retries, if the command names it.
+    pub(crate) retry_of: BTreeMap<RunRef, Option<RunRef>>,
     /// In the order of the log.
     pub(crate) executions: Vec<Execution>,
     pub(crate) by_id: BTreeMap<Id, usize>,
@@ -183,7 +185,8 @@ impl Trace {
                     self.submitted(index, now, spec, answer);
                 }
             }
-            (Command::Retry { .. }, Reply::Retried(run)) => {
+            (Command::Retry { run: original, .. }, Reply::Retried(run)) => {
+                self.retry_of.insert(*run, *original);
                 if let Some(job) = self.jobs.get_mut(&run.job) {
                     job.asked_for(index, *run);
                 }
