@@ -33,7 +33,7 @@ endif
 # Each cargo finds out itself how many jobs it may have.
 unexport MAKEFLAGS
 
-.PHONY: help claim setup build install package test-package test-git dev demo test test-upgrade test-damage test-console test-monitoring test-containers test-sdk lint fix bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long long jepsen planted failpoints fuzz fuzz-http simulation simulation-binary soak hurt
+.PHONY: help claim setup build install package test-package test-git dev demo test test-upgrade test-damage test-console test-monitoring test-containers test-sdk lint fix bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long long jepsen jepsen-long planted failpoints fuzz fuzz-http simulation simulation-binary soak hurt
 .DEFAULT_GOAL := help
 
 help: ## lists the verbs
@@ -157,14 +157,20 @@ hurt: build
 	mkdir -p $(HURT)
 	cp $(TESTED)/raftsman $(TESTED)/jst $(HURT)
 
-# Three minutes of simulation, six of real clusters and failpoints, and two planted bugs. The simulated worlds are the same for
-# each commit, so that one that breaks is the commit's doing; `make simulation FROM=` looks for new ones.
-jepsen: hurt simulation-binary ## the proof in 12 minutes: simulation, real clusters, failpoints, planted bugs (SEED=)
+# The simulated worlds are the same for each commit, so that one that breaks is the commit's doing; `make simulation FROM=` looks for
+# new ones. The real clusters, failpoints and planted bugs are drawn from SEED.
+SIMULATION_SECONDS := 90
+CLUSTER_SECONDS := 270
+jepsen-long: SIMULATION_SECONDS := 600
+jepsen-long: CLUSTER_SECONDS := 1200
+jepsen-long: jepsen ## the same with more worlds and workloads: half an hour (SEED=)
+
+jepsen: hurt simulation-binary ## simulation, real clusters under faults, failpoints and planted bugs: 8 minutes; needs root (SEED=)
 	scripts/setup-faults.sh
 	cargo test --no-default-features --features machine,planted-bugs --lib sim::planted
 	@echo "seed $(SEED)"
-	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds 200 --at-least 40 --from 0 --minimise
-	$(HURT)/jst ci --seconds 360 --seed $(SEED) --binary $(RAFTSMAN) --hurt-binary $(HURT)/raftsman
+	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
+	$(HURT)/jst ci --seconds $(CLUSTER_SECONDS) --seed $(SEED) --binary $(RAFTSMAN) --hurt-binary $(HURT)/raftsman
 
 planted: SIMULATION_FEATURES := simulation,planted-bugs
 planted: hurt simulation-binary ## plants each bug and looks whether its checker sees it; needs root
