@@ -43,8 +43,15 @@ impl RaftNode {
     /// The first direction that fails.
     pub async fn check_connections(&self, joining: &Member) -> Result<(), BrokenConnection> {
         let (peers, metrics) = (&*self.shared.peers, self.metrics());
-        let members: Vec<&Member> =
-            metrics.voters.iter().chain(&metrics.learners).filter(|member| member.id != joining.id).collect();
+        let mut members: Vec<Member> = metrics.voters.into_iter().chain(metrics.learners).collect();
+        // After a move or a restore, the membership has an old address for a moment.
+        for member in &mut members {
+            member.node.peer_addr = match member.id == self.id() {
+                true => peers.identity.node.peer_addr.clone(),
+                false => peers.address(member.id, &member.node.peer_addr),
+            };
+        }
+        let members: Vec<&Member> = members.iter().filter(|member| member.id != joining.id).collect();
         if !prepare(peers, joining, &members).await {
             return Ok(());
         }

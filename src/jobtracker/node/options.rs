@@ -140,7 +140,7 @@ impl NodeOptions {
             body_timeout: Duration::from_secs(10),
             trusted_proxies: Vec::new(),
             init_from_loopback: true,
-            tls: TlsOptions::default(),
+            tls: TlsOptions { names: tls::Names::default().and_members(), ..TlsOptions::default() },
             tokens: false,
             open_metrics: false,
             script_kinds: Vec::new(),
