@@ -18,8 +18,9 @@ export PYTHONDONTWRITEBYTECODE=1
 work=$(mktemp -d)
 dev=
 clean_up() {
+    local status=$?
     [[ -z $dev ]] || kill "$dev" 2> /dev/null || true
-    rm -rf "$work"
+    if [[ $status == 0 ]]; then rm -rf "$work"; else echo "test-upgrade: logs are in $work" >&2; fi
 }
 trap clean_up EXIT
 heading() { printf '\n-- %s (at %d s)\n' "$*" "$SECONDS"; }
