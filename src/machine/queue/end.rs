@@ -39,7 +39,11 @@ pub(in crate::machine) fn run(
     end: End,
 ) -> Result<(), BaseError> {
     change.delete(Key::Live(run))?;
-    let fate = end.fate;
+    // A schedule change or the next occurrence may end a run's retries. No later occurrence makes up for a manual retry, so its
+    // work returns to the dead queue.
+    let is_cut_short =
+        end.fate == Fate::Failed && live.stop.is_none() && end.said != Some(Action::ExecuteFailed);
+    let fate = if is_cut_short && live.extension.planned.is_some() { Fate::Dead } else { end.fate };
     let ledger = LedgerRow {
         revision: live.revision,
         schedule_revision: live.schedule_revision,

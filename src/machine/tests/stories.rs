@@ -55,6 +55,7 @@ stories! {
     resent_results
     retries
     retry_by_hand
+    retry_cut_short
     retry_the_last_dead
     return_a_push
     series

@@ -106,7 +106,7 @@ impl Model {
         run.recorded.insert((result.execution, action));
         match action {
             Action::ExecuteSuccess => self.end(id, Fate::Succeeded),
-            Action::ExecuteFailed => self.end(id, Fate::Failed),
+            Action::ExecuteFailed => self.end_as(id, Fate::Failed),
             Action::ExecuteLater | Action::ExecuteException => {
                 let run = run.clone();
                 self.try_again(id, &run, result.outcome.retry_after);

@@ -132,6 +132,11 @@ impl Model {
     }
 
     pub(super) fn end(&mut self, run: RunId, fate: Fate) {
+        let is_retry = self.run(run).is_some_and(|run| run.rerun.planned.is_some() && run.stop.is_none());
+        self.end_as(run, if is_retry && fate == Fate::Failed { Fate::Dead } else { fate });
+    }
+
+    pub(super) fn end_as(&mut self, run: RunId, fate: Fate) {
         let now = self.now;
         match fate {
             Fate::Dead => self.rare("dead"),
