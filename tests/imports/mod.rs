@@ -58,6 +58,17 @@ fn a_deleted_job_is_imported_again_each_time_and_only_once() {
 }
 
 #[test]
+fn a_job_that_was_moved_to_another_group_is_not_imported_again() {
+    let dev = Dev::start();
+    let jobs = json!([dkron_job("moved", "@every 900h")]).to_string();
+    let run = || import(Some(&dev), "dkron --one-node --time-zone UTC", &[("jobs.json", &jobs)]);
+    assert_eq!(run().report["totals"], json!({ "IMPORTED": 1 }));
+    let (code, _, stderr) = dev.told(&["job", "update", "--task-id", "moved", "--move-to", "other"]);
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(run().report["totals"], json!({ "ALREADY_THERE": 1 }));
+}
+
+#[test]
 fn an_overdue_job_is_imported_again_after_a_deletion_but_not_after_retention() {
     let dev = Dev::start();
     let run = |task_id: &str, group: &str| {

@@ -1,6 +1,7 @@
 //! Decides whether the job of an earlier import was deleted, so that it may be imported again.
 //!
-//! A missing job may also have run and then been removed by retention. Importing that one again would repeat its work.
+//! A missing job may also have moved to another node group, or have ended and been removed by retention. Importing that one
+//! again would repeat its work.
 
 use crate::client::{ClientError, JobClient, JobRef};
 use crate::domain::{Clock, SystemClock};
@@ -21,9 +22,6 @@ pub(super) async fn was_deleted(
         Ok(_) | Err(ClientError::Refused(_)) => return Ok(false),
         Err(error) => return Err(error),
     }
-    if !may_have_finished(job) {
-        return Ok(true);
-    }
     let target = match earlier {
         JobRef::Id(id) => id,
         JobRef::Task { task_id, .. } => task_id,
@@ -37,8 +35,8 @@ pub(super) async fn was_deleted(
                 request.page_token = page.next_page_token;
             }
             Ok(page) => return Ok(!page.records.is_empty()),
-            // Without the right to read the audit log there is no proof.
-            Err(ClientError::Refused(_)) => return Ok(false),
+            // Without the audit log there is no proof, so only a job that cannot have finished is imported again.
+            Err(ClientError::Refused(_)) => return Ok(!may_have_finished(job)),
             Err(error) => return Err(error),
         }
     }
