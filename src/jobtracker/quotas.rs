@@ -87,29 +87,35 @@ impl Quotas {
         self.any.store(any, Ordering::Relaxed);
     }
 
-    /// Counts the jobs of a request, all or none.
+    /// Counts the jobs of a request, all or none. A full group still accepts a task id that `is_live`, since that adds no job.
     ///
     /// # Errors
     /// If the request would exceed a limit.
     pub(super) fn take<'a>(
         &self,
         now: Instant,
-        jobs: impl Iterator<Item = &'a JobSpec>,
+        jobs: impl Iterator<Item = &'a JobSpec> + Clone,
+        is_live: impl Fn(&JobSpec) -> bool,
     ) -> Result<(), Exceeded> {
         if !self.any.load(Ordering::Relaxed) {
             return Ok(());
         }
+        // `is_live` locks the tables, which `look` holds while it takes this lock.
+        let (waiting_max, full) = {
+            let counted = self.counted.lock();
+            (counted.waiting_max, counted.full.clone())
+        };
+        if let Some(job) = jobs.clone().find(|job| full.contains(&job.node_group) && !is_live(job)) {
+            let message = format!(
+                "node group \"{}\" is full (`group_waiting_max` = {waiting_max} runs); retry when some have started, or \
+                 raise the limit with `raftsman cluster limits`",
+                job.node_group
+            );
+            return Err(Exceeded { retry_after: WAITS, message });
+        }
         let counted = &mut *self.counted.lock();
         let mut wanted = BTreeMap::<Whose, u64>::new();
         for job in jobs {
-            if counted.full.contains(&job.node_group) {
-                let message = format!(
-                    "node group \"{}\" is full (`group_waiting_max` = {} runs); retry when some have started, or raise \
-                     the limit with `raftsman cluster limits`",
-                    job.node_group, counted.waiting_max
-                );
-                return Err(Exceeded { retry_after: WAITS, message });
-            }
             if counted.group_a_second > 0 {
                 *wanted.entry(Whose::Group(job.node_group.clone())).or_default() += 1;
             }
@@ -184,16 +190,18 @@ mod tests {
         let mut now = begun;
         let mut refused = 0;
         for _ in 0..1000 {
-            if let Err(Exceeded { retry_after: pause, .. }) = quotas.take(now, jobs("trade", "", 1).iter()) {
+            if let Err(Exceeded { retry_after: pause, .. }) =
+                quotas.take(now, jobs("trade", "", 1).iter(), |_| false)
+            {
                 refused += 1;
                 now += pause;
-                assert_eq!(quotas.take(now, jobs("trade", "", 1).iter()), Ok(()));
+                assert_eq!(quotas.take(now, jobs("trade", "", 1).iter(), |_| false), Ok(()));
             }
         }
         assert!(refused > 800, "{refused}");
         let seconds = (now - begun).as_secs_f64();
         assert!((8.8..=9.2).contains(&seconds), "a thousand took {seconds} s");
-        assert_eq!(quotas.take(now, jobs("shop", "", 1).iter()), Ok(()), "others are free");
+        assert_eq!(quotas.take(now, jobs("shop", "", 1).iter(), |_| false), Ok(()), "others are free");
     }
 
     #[test]
@@ -206,15 +214,18 @@ mod tests {
     fn a_large_request_passes_and_is_waited_for_afterwards() {
         let quotas = quotas(0, 100, &["full"]);
         let now = Instant::now();
-        assert_eq!(quotas.take(now, jobs("trade", "ann", 1000).iter()), Ok(()));
+        assert_eq!(quotas.take(now, jobs("trade", "ann", 1000).iter(), |_| false), Ok(()));
         let Exceeded { retry_after: pause, message } =
-            quotas.take(now, jobs("shop", "ann", 1).iter()).unwrap_err();
+            quotas.take(now, jobs("shop", "ann", 1).iter(), |_| false).unwrap_err();
         assert!(
             message.starts_with("token \"ann\" exceeded its rate limit (`token_submits_max` = 100"),
             "{message}"
         );
         assert_eq!(pause.as_secs(), 9, "ten seconds were taken, and one is free");
-        assert_eq!(quotas.take(now, jobs("shop", "bob", 1).iter()), Ok(()));
-        assert_eq!(quotas.take(now, jobs("full", "bob", 1).iter()).unwrap_err().retry_after, WAITS);
+        assert_eq!(quotas.take(now, jobs("shop", "bob", 1).iter(), |_| false), Ok(()));
+        assert_eq!(
+            quotas.take(now, jobs("full", "bob", 1).iter(), |_| false).unwrap_err().retry_after,
+            WAITS
+        );
     }
 }

@@ -46,6 +46,9 @@ async fn a_full_group_names_its_limit_and_still_recognises_a_retry() {
     let again = submit(&cluster, follower, "accepted").await.expect("the retry gets the first response");
     assert_eq!(again.results, first.results);
     assert!(again.committed.expect("it was committed").replayed);
+    let same_task = pb::SubmitRequest { jobs: vec![job("accepted")], idempotency: None };
+    let exists = cluster.jobs(follower).await.submit(same_task).await.expect("it adds no job").into_inner();
+    assert_eq!(exists.results[0].outcome(), pb::SubmitOutcome::Exists);
     cluster.stop().await;
 }
 

@@ -9,12 +9,12 @@ use tokio::sync::oneshot;
 use super::JobTracker;
 use super::leader_news::{LEADER_POLL, LeaderNews};
 use super::once::Proposal;
-use crate::domain::Actor;
+use crate::domain::{Actor, JobSpec};
 use crate::jobtracker::leader::lanes::{group_of, weight};
 use crate::jobtracker::leader::{Lane, LeaderHandle, Outcome, Pass, ToLeader};
 use crate::jobtracker::quotas::Exceeded;
 use crate::machine::command::RequestKey;
-use crate::machine::{Command, Reply};
+use crate::machine::{Command, JobState, Reply};
 use crate::raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
 
 /// What a caller is told to wait when a lane is full.
@@ -163,7 +163,7 @@ impl JobTracker {
         }
         if let Command::Submit(submit) = command.innermost() {
             let jobs = submit.jobs.iter().map(|job| &**job);
-            let taken = self.quotas().take(tokio::time::Instant::now(), jobs);
+            let taken = self.quotas().take(tokio::time::Instant::now(), jobs, |job| self.is_live(job));
             taken.map_err(|Exceeded { retry_after, message }| CommandError::Busy { retry_after, message })?;
         }
         let (group, weight) = (group_of(command), weight(command));
@@ -186,9 +186,19 @@ impl JobTracker {
         })
     }
 
+    /// Whether a live job has this task id.
+    fn is_live(&self, job: &JobSpec) -> bool {
+        self.read(|machine| {
+            let tables = machine.tables();
+            let id = tables.find_job(&job.node_group, &job.task_id).ok().flatten();
+            id.and_then(|id| tables.job_view(id).ok().flatten())
+                .is_some_and(|view| !matches!(view.state, JobState::Ended(_)))
+        })
+    }
+
     /// The stored reply, if the command repeats a request that was applied.
     fn first_reply(&self, leader: &LeaderHandle, command: &Command) -> Option<Committed> {
-        self.look(|machine| {
+        self.read(|machine| {
             let reply = machine.tables().first_reply(&command.request_key()?).ok()??;
             Some(Committed::of(machine.applied_index(), leader.term, reply))
         })
