@@ -140,7 +140,7 @@ fn what_nobody_answers_for_is_saved_seen_and_sent_later() {
         code == 9 && stdout.contains("t1") && stdout.contains("SAVED_LOCALLY"),
         "{code}: {stdout}{stderr}"
     );
-    assert!(stderr.contains("no jobtracker answers: saved in"), "{stderr}");
+    assert!(stderr.contains("the cluster is unreachable or busy: saved in"), "{stderr}");
     // What only the cluster can refuse.
     let (code, json, _) = away(&["--task-id", "t2", "--retries", "-1", "-o", "json"]);
     let json: serde_json::Value = serde_json::from_str(&json).expect("it is one JSON document");

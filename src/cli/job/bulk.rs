@@ -21,7 +21,8 @@ const SKIPPED: [&str; 3] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "JOB_IS_LIVE
 /// Do the same to all jobs that match
 ///
 /// What matches is taken first, at most 100,000, and told with its number; what comes later is left alone. It goes on
-/// through a change of the leader. What was refused is listed, and then it exits 6.
+/// through a change of the leader. Rejected and skipped ids are listed. It exits 6 if any was
+/// rejected; skipping a run that was already retried or dismissed is no failure.
 ///
 /// `retry` skips runs that were already retried or dismissed. In a queue of runs, `delete` and `cancel` skip the runs of
 /// live periodic jobs and the finished runs of any live job.

@@ -425,7 +425,7 @@ async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Op
     }
     let shown = directory.display();
     say(format!(
-        "no jobtracker answers: saved in {shown}; the next submit with it, or `raftsman fail-store replay {shown}`, sends it"
+        "the cluster is unreachable or busy: saved in {shown}; the next submit with it, or `raftsman fail-store replay {shown}`, sends it"
     ));
     Err(Failure::SavedLocally)
 }
