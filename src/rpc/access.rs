@@ -127,6 +127,17 @@ async fn permitted(tracker: &JobTracker, request: Request) -> Result<Request, (R
     }
     let caller = match has(&request, need) {
         Ok(caller) => caller.filter(|caller| need != Need::Nothing && !caller.scope.is_all()).cloned(),
+        // A new node has no tokens yet. UNAUTHENTICATED would stop a client for good, although another node can serve it.
+        Err(_)
+            if tracker.look(|machine| machine.applied_index()) == 0
+                && request
+                    .extensions()
+                    .get::<Stranger>()
+                    .is_some_and(|why| !matches!(why, Stranger::Silent))
+                && matches!(call, Some(("JobService" | "JobClientService" | "TaskTrackerService", _))) =>
+        {
+            return Err((request, edge::fault(CommandError::NotInitialized)));
+        }
         Err(fault) => return Err((request, fault)),
     };
     match (caller, call) {

@@ -529,3 +529,15 @@ async fn the_console_logs_in_with_a_cookie_that_no_script_reads_and_guessing_is_
     assert_eq!(said[10..], [429; 2]);
     cluster.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_has_not_joined_yet_lets_clients_retry_elsewhere() {
+    let (cluster, token) = closed(1).await;
+    let empty = Cluster::unmade_with(1, |_, options| NodeOptions { tokens: true, ..options }).await;
+    let job = json!({ "task_id": "t", "node_group": "trade", "kind": "k" });
+    let status = async |token| ask(&empty, Method::POST, "/v1/jobs", token, job.clone()).await.status();
+    assert_eq!(status(Some(&token)).await, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(status(None).await, StatusCode::UNAUTHORIZED);
+    empty.stop().await;
+    cluster.stop().await;
+}
