@@ -306,6 +306,15 @@ async fn finish_upgrade(global: &Global) -> Outcome {
     let client = global.connect.client().await?;
     let call = async |via, request| cluster(via).finish_upgrade(request).await;
     let answer = client.call(pb::FinishUpgradeRequest {}, call).await?;
+    // A leader of an older release considers its own highest level the goal.
+    let ask = async |via, request| cluster(via).status(request).await;
+    let nodes = client.read(pb::StatusRequest {}, ask).await?.nodes;
+    if let Some(newer) = nodes.iter().find(|node| node.feature_level_max > answer.feature_level) {
+        return Err(Failure::Conflict(format!(
+            "the feature level is {}, but {} supports {}: the leader runs an older release; upgrade every JobTracker first",
+            answer.feature_level, newer.name, newer.feature_level_max
+        )));
+    }
     let (level, done) = (answer.feature_level.to_string(), if answer.already { "was so" } else { "raised" });
     let row = Row { id: level.clone(), cells: vec![level, done.into()], json: json::shown(&answer) };
     Ok(global.output().print(Shape::One, &[column("FEATURE_LEVEL"), column("DONE")], &[row])?)
