@@ -47,7 +47,7 @@ pub trait FieldReader {
 macro_rules! extension {
     (
         $(#[$attribute:meta])*
-        pub struct $name:ident {
+        $visibility:vis struct $name:ident {
             $(
                 $(#[doc = $doc:literal])*
                 [tag $tag:literal, level $level:literal] $field:ident: $type:ty = $default:expr,
@@ -56,7 +56,7 @@ macro_rules! extension {
     ) => {
         $(#[$attribute])*
         #[derive(Clone, PartialEq, Eq)]
-        pub struct $name {
+        $visibility struct $name {
             $($(#[doc = $doc])* pub $field: $type,)*
         }
 

@@ -151,7 +151,8 @@ async fn the_largest_legal_input_passes_and_the_smallest_illegal_one_is_rejected
     let text = |value: Value| value.to_string().into_bytes();
     let valid_job = |number: usize| crate::jobs::job(&format!("g{number}"));
     let nested_groups = |depth| frame(&[[0x7b_u8].repeat(depth), [0x7c_u8].repeat(depth)].concat());
-    let limits: [(&str, usize, &dyn Fn(usize) -> Vec<u8>, [&str; 2]); 18] = [
+    type Body<'a> = &'a dyn Fn(usize) -> Vec<u8>;
+    let limits: [(&str, usize, Body<'_>, [&str; 2]); 18] = [
         ("/v1/jobs", 64, &|n| with("task_id", "x".repeat(n).into()), [OK, INVALID]),
         ("/v1/jobs", MIB, &|n| with("payload", "x".repeat(n).into()), [OK, INVALID]),
         ("/v1/jobs", 128, &|n| with("params", object(n)), [OK, INVALID]),

@@ -222,13 +222,13 @@ mod tests {
     use crate::machine::codec::{decode_command, encode_command};
 
     extension! {
-        pub struct Older {
+        struct Older {
             [tag 1, level 7] count: u64 = 10,
         }
     }
 
     extension! {
-        pub struct Newer {
+        struct Newer {
             [tag 1, level 7] count: u64 = 10,
             [tag 2, level 8] name: String = String::new(),
         }
