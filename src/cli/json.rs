@@ -177,6 +177,7 @@ mod tests {
                   }
                 ],
                 "count": 1,
+                "dismissed": false,
                 "manual": false,
                 "reclaims": 0,
                 "result": {

@@ -186,7 +186,7 @@ mod tests {
             error: 42.0 cannot be asked about: nobody leads [NO_LEADER]
               It goes on: do not submit it again, but wait for it with `raftsman job wait 42.0 --addr n1:5870`
             error: nothing was done: nobody leads [JOB_NOT_FOUND]
-              Look for it with `raftsman job list`.
+              Look for it with `raftsman job list`; `raftsman cluster limits` shows both limits.
         "#]]
         .assert_eq(&texts.concat());
     }
