@@ -47,6 +47,8 @@ pub(crate) enum Command {
     Dispatch {
         session: Id,
         want: u64,
+        /// `ordinary` or `suspect` while runs wait for quarantine.
+        only: Option<String>,
     },
     Return {
         executions: Vec<Id>,

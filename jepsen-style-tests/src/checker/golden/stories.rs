@@ -31,6 +31,7 @@ const BEYOND: &[&str] = &[
     "node_history.story",
     "pause_a_group.story",
     "queued_retries.story",
+    "retry_cut_short.story",
     "suspend_and_update.story",
     "unchanged_replace.story",
     "update_a_schedule.story",

@@ -190,6 +190,9 @@ impl Model {
         }
         let is_queued = self.is_level_7 && job.live > 0 && job.spec.rely_on_prev_cycle;
         let retry = self.by_hand(at.job);
+        if let Some(retry) = retry.ok().filter(|_| self.is_level_7) {
+            self.run(retry).expect("it was just made").is_retry = true;
+        }
         if let Some(retry) = retry.ok().filter(|_| is_queued) {
             self.unqueue(retry);
             self.make_wait(retry, QUEUED);
@@ -254,13 +257,19 @@ impl Model {
     }
 
     /// From the head of the group's queue, by priority, due time and id, as many as there are free slots.
-    pub(super) fn dispatch(&mut self, session: Id, want: u64) -> Reply {
+    pub(super) fn dispatch(&mut self, session: Id, want: u64, only: Option<&str>) -> Reply {
         let mut trackers = self.trackers.iter();
         let tracker = trackers.find(|(_, tracker)| tracker.online && tracker.session == session);
         let Some(((group, _), tracker)) = tracker else {
             return Reply::refused("unknown_session");
         };
-        let free = tracker.capacity.saturating_sub(self.of_session(session).len());
+        let class = |at: &RunRef| {
+            if self.jobs[&at.job].runs[&at.number].reclaims >= 2 { "suspect" } else { "ordinary" }
+        };
+        let is_quarantined = only.is_some()
+            && self.executing.values().any(|(at, on)| *on == session && class(at) == "suspect");
+        let slots = if is_quarantined { 0 } else { tracker.capacity };
+        let free = slots.saturating_sub(self.of_session(session).len());
         let mut room = free.min(usize::try_from(want).unwrap_or(usize::MAX));
         let mut picked = Vec::new();
         let first = (group.clone(), i64::MIN, i64::MIN, RunRef { job: Id(0), number: 0 });
@@ -270,6 +279,9 @@ impl Model {
             }
             let run = &self.jobs[&at.job].runs[&at.number];
             if !tracker.kinds.is_empty() && !tracker.kinds.contains(&run.spec.kind) {
+                continue;
+            }
+            if only.is_some_and(|only| only != class(at)) {
                 continue;
             }
             let late = run.executions == 0 && run.past_deadline(*due, self.now);
@@ -312,6 +324,7 @@ impl Run {
             periodic: false,
             asked: false,
             despite: false,
+            is_retry: false,
             said: Vec::new(),
         }
     }

@@ -23,6 +23,8 @@ impl Model {
         self.executing.remove(execution);
         let run = self.run(at).expect("what executes is a run");
         run.said.push((*execution, *action));
+        // The runner's own verdict stands.
+        run.is_retry &= !matches!(action, Action::Failed);
         let fate = match (action, run.stop, run.superseded) {
             (Action::Success, _, _) => Fate::Succeeded,
             (Action::Failed, _, _) | (_, Stop::Terminate, _) | (_, Stop::No, true) => Fate::Failed,
@@ -153,7 +155,10 @@ impl Model {
 
     pub(super) fn set_ended(&mut self, at: RunRef, fate: Fate) {
         self.unqueue(at);
-        self.run(at).expect("only called for a run that is there").state = State::Ended(fate);
+        let run = self.run(at).expect("only called for a run that is there");
+        let is_cut_short = fate == Fate::Failed && run.is_retry && run.stop == Stop::No;
+        let fate = if is_cut_short { Fate::Dead } else { fate };
+        run.state = State::Ended(fate);
         let job = self.jobs.get_mut(&at.job).expect("it has the run");
         job.live -= 1;
         job.last_ended = Some(fate);

@@ -140,6 +140,8 @@ pub(crate) struct Run {
     asked: bool,
     /// The same while its job was suspended: that does not hold it.
     despite: bool,
+    /// A manual retry from feature level 7 on. It is dead, not failed, when its attempts are cut short.
+    is_retry: bool,
     /// What executions of it said.
     said: Vec<(Id, super::command::Action)>,
 }
@@ -288,7 +290,7 @@ impl Model {
                 Reply::Online(self.online((node_group.clone(), identity.clone()), tracker, holds))
             }
             Command::TrackerOffline { session } => self.offline(*session),
-            Command::Dispatch { session, want } => self.dispatch(*session, *want),
+            Command::Dispatch { session, want, only } => self.dispatch(*session, *want, only.as_deref()),
             Command::Return { executions, began } => {
                 executions.iter().for_each(|execution| self.give_back(*execution, *began));
                 Reply::Done {}
