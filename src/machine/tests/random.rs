@@ -359,13 +359,11 @@ impl World {
         }
         let mut first = Machine::open(Arc::new(NoBase)).unwrap();
         for (index, entry) in &self.log {
-            let commands = entry.commands.iter().filter_map(|command| match command {
-                Command::RaiseLevel(_) => None,
-                // It is one more pass of retention cleanup.
-                Command::Forget(_) => Some(Command::Expire),
-                other => Some(other.clone()),
-            });
-            first.apply(*index, &LogEntry { at: entry.at, commands: commands.collect() }).unwrap();
+            let commands = entry
+                .commands
+                .iter()
+                .filter(|command| !matches!(command, Command::RaiseLevel(_) | Command::Forget(_)));
+            first.apply(*index, &LogEntry { at: entry.at, commands: commands.cloned().collect() }).unwrap();
         }
         assert_eq!(rows(&self.memory), rows(&first));
     }
@@ -585,10 +583,10 @@ impl World {
     fn dispatch(&mut self) -> Command {
         let dispatch = Dispatch { session: self.session(), want: self.chance.below(6) as u32 };
         match dispatch.want {
-            3 if self.level > FIRST => {
+            3 if self.level >= EXTENSIONS => {
                 Command::DispatchOnly(DispatchOnly { dispatch, only: RunClass::Ordinary })
             }
-            5 if self.level > FIRST => {
+            5 if self.level >= EXTENSIONS => {
                 Command::DispatchOnly(DispatchOnly { dispatch, only: RunClass::Suspect })
             }
             _ => Command::Dispatch(dispatch),

@@ -56,8 +56,9 @@ impl Model {
                 run.superseded = true;
             } else {
                 let skipped = Fate::Skipped { reason: SkipReason::Superseded, last: run.due, count: 1 };
-                let fate = if run.executions == 0 { skipped } else { Fate::Failed };
-                run.state = State::Ended(fate, now);
+                let cut_short = if run.rerun.planned.is_some() { Fate::Dead } else { Fate::Failed };
+                let fate = if run.executions == 0 { skipped } else { cut_short };
+                (run.state, run.rerun.is_protected) = (State::Ended(fate, now), fate == Fate::Dead);
                 ended.push(RunId { job: id, number: *number });
             }
         }
