@@ -103,6 +103,9 @@ struct Selection {
     /// All that waits to be heard
     #[arg(long, conflicts_with = "runs")]
     pending: bool,
+    /// With --dead or --pending: list the selected feedback and change nothing
+    #[arg(long, conflicts_with = "runs")]
+    dry_run: bool,
 }
 
 impl FeedbackCommand {
@@ -111,6 +114,10 @@ impl FeedbackCommand {
             Verb::Groups => interruptible(groups(global)).await,
             Verb::List { group, state } => interruptible(list(global, group, state)).await,
             Verb::Listen { group, count } => listen(global, group, count).await,
+            Verb::Retry(selection) | Verb::Drop(selection) if selection.dry_run => {
+                let state = if selection.dead { State::Dead } else { State::Pending };
+                interruptible(list(global, selection.group, Some(state))).await
+            }
             Verb::Retry(selection) => interruptible(selection.retry(global)).await,
             Verb::Drop(selection) => interruptible(selection.drop(global)).await,
         }

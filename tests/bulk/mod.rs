@@ -54,3 +54,16 @@ fn failed_jobs_are_retried_by_their_state() {
         assert_eq!(ok(&dev, "job list --queue ready -o id"), format!("{job}/1"));
     }
 }
+
+#[test]
+fn a_dry_run_lists_the_feedback_that_would_be_dropped() {
+    let dev = Dev::start();
+    assert_eq!(
+        dev.told(&["job", "submit", "echo", "--task-id", "paid", "--feedback", "shop", "--wait"]).0,
+        0
+    );
+    let preview = || dev.told(&["feedback", "drop", "shop", "--pending", "--dry-run"]).1;
+    assert!(preview().contains("paid") && preview().contains("paid"));
+    assert_eq!(dev.told(&["feedback", "drop", "shop", "--pending"]).0, 0);
+    assert!(!preview().contains("paid"));
+}
