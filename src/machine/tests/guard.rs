@@ -75,3 +75,14 @@ fn a_guard_needs_its_feature_level_and_wraps_no_other_wrapper() {
     assert_eq!(once.level(), level::EXTENSIONS);
     assert!(codec::decode_command(codec::encode_command(&guarded(once))).is_err());
 }
+
+/// Once released, these bytes must never change.
+#[test]
+fn a_guarded_command_has_fixed_bytes() {
+    let scope = Scope { groups: vec![NodeGroup::new("g").unwrap()], kinds: Vec::new() };
+    let guard = Guard { scope, script_kinds: vec![Kind::new("sh").unwrap()] };
+    let command = Command::Guarded(Guarded { guard, act: Box::new(Command::Tick) });
+    let bytes = b"\x37\x01\x13\0\0\0\0\0\0\0\x01\x01g\0\x01\x02sh\x0a\x0d\x01\0\0\0\0\0\0\0\0";
+    assert_eq!(&codec::encode_command(&command)[..], bytes);
+    assert_eq!(codec::decode_command(bytes[..].into()), Ok(command));
+}
