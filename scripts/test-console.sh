@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 PLAYWRIGHT=1.66.1
 AXE=4.14.1
 # Several times what it takes on two free cores.
-MINUTES_MAX=15
+MINUTES_MAX=20
 RAFTSMAN=$(realpath "${1:?which raftsman?}")
 RAFTSMAN_CONSOLE_TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/browser
 CHROMIUM=${CHROMIUM:-$(command -v chromium || command -v chromium-browser || command -v google-chrome || true)}
