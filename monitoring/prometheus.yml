@@ -1,4 +1,4 @@
-# What Prometheus needs for the rules and the dashboard beside this file. One scrape job is one cluster; docs/monitoring.md.
+# What Prometheus needs for the rules and the dashboard beside this file. One scrape job is one cluster; docs/operations/monitoring.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

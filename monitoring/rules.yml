@@ -1,4 +1,4 @@
-# Rules for Prometheus. docs/monitoring.md has a section for each alert: what it means and what to do.
+# Rules for Prometheus. docs/operations/monitoring.md has a section for each alert: what it means and what to do.
 #
 # `job` is the scrape job, so one cluster. What the cluster counts is told by its leader alone and goes on with the next one, so the
 # counters are joined before their rates are taken: a rate over nodes would miss or double what happened while the leader changed.
@@ -31,7 +31,7 @@ groups:
         annotations:
           summary: "JobTracker {{ $labels.instance }} does not answer"
           description: "Prometheus has had no metrics of it for a minute. The next loss may cost the majority."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmandown
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmandown
       - alert: RaftsmanNoLeader
         expr: sum by (job) (raftsman_raft_is_leader) == 0
         for: 30s
@@ -39,14 +39,14 @@ groups:
         annotations:
           summary: "The cluster {{ $labels.job }} has no leader"
           description: "Nothing is submitted, started or finished until a majority of its JobTrackers hear each other."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmannoleader
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmannoleader
       - alert: RaftsmanLeaderChanges
         expr: max by (job) (changes(raftsman_raft_term[10m])) > 3
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.job }} changed {{ $value }} times in 10 minutes"
           description: "Slow disks, too few processors or a bad network make JobTrackers miss each other."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmanleaderchanges
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanleaderchanges
 
       # What the JobTrackers found themselves, by thresholds of their own configuration.
       - alert: RaftsmanAlarmCritical
@@ -55,14 +55,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has the alarm {{ $labels.rule }}"
           description: "`raftsman alarm list --raised` says of what, and since when."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmanalarm-and-raftsmanalarmcritical
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanalarm-and-raftsmanalarmcritical
       - alert: RaftsmanAlarm
         expr: max by (job, rule) (raftsman_alarm_raised{rule!~"no_tasktracker|failure_ratio|jobtracker_down|no_leader|disk_low|open_files"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has the alarm {{ $labels.rule }}"
           description: "`raftsman alarm list --raised` says of what, and since when."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmanalarm-and-raftsmanalarmcritical
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanalarm-and-raftsmanalarmcritical
       - alert: RaftsmanAlarmsUnheard
         expr: sum by (job, target) (increase(raftsman_alarm_notifications_total{outcome="failed"}[15m])) > 0 unless sum by (job, target) (increase(raftsman_alarm_notifications_total{outcome="sent"}[15m])) > 0
         for: 5m
@@ -70,7 +70,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} cannot tell {{ $labels.target }} of its alarms"
           description: "`raftsman alarm targets` has the error."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmanalarmsunheard
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanalarmsunheard
 
       # Which node lags?
       - alert: RaftsmanFollowerLags
@@ -80,7 +80,7 @@ groups:
         annotations:
           summary: "JobTracker {{ $labels.name }} is {{ $value }} entries behind"
           description: "While it is, it is no full replacement for another one that fails."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmanfollowerlags
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanfollowerlags
       - alert: RaftsmanApplyLags
         expr: raftsman_raft_commit_index - raftsman_raft_applied_index > 10000
         for: 2m
@@ -88,7 +88,7 @@ groups:
         annotations:
           summary: "JobTracker {{ $labels.instance }} has {{ $value }} committed entries to apply"
           description: "It decides, or answers reads, by what was true then."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmanapplylags
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanapplylags
       - alert: RaftsmanVersionsDiffer
         expr: count by (job) (count by (job, version) (raftsman_build_info)) > 1
         for: 1h
@@ -96,7 +96,7 @@ groups:
         annotations:
           summary: "The JobTrackers of {{ $labels.job }} run {{ $value }} releases"
           description: "An upgrade was begun an hour ago and is not over."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmanversionsdiffer
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanversionsdiffer
 
       # Disk
       - alert: RaftsmanDiskFills
@@ -107,7 +107,7 @@ groups:
         annotations:
           summary: "The disk of JobTracker {{ $labels.instance }} will be too full within 4 hours"
           description: "With less than a tenth free, submits are refused."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmandiskfills
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmandiskfills
 
       # Certificates
       - alert: RaftsmanCertificateEnds
@@ -116,7 +116,7 @@ groups:
         annotations:
           summary: "The certificate of JobTracker {{ $labels.instance }} counts for {{ $value }} more days"
           description: "Then clients and the other JobTrackers refuse it."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmancertificateends
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmancertificateends
 
       # Calls
       - alert: RaftsmanCallsFail
@@ -126,7 +126,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.method }} fail"
           description: "Not for a mistake of the callers. They repeat them by themselves as long as they may."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmancallsfail
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmancallsfail
       - alert: RaftsmanSubmitsRefused
         expr: sum by (job) (cluster:raftsman_calls:rate5m{method="JobService/Submit",code="RESOURCE_EXHAUSTED"}) > 0
         for: 5m
@@ -134,7 +134,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} refuses submits"
           description: "More comes in than can be stored, or the disk is nearly full."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmansubmitsrefused
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmansubmitsrefused
       - alert: RaftsmanSubmitsSlow
         expr: cluster:raftsman_call_seconds:p99_5m{method="JobService/Submit"} > 1
         for: 5m
@@ -142,7 +142,7 @@ groups:
         annotations:
           summary: "One in a hundred submits takes {{ $value | humanizeDuration }} or more"
           description: "A submit waits for the disks of a majority."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmansubmitsslow
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmansubmitsslow
 
       # TaskTrackers that tell of themselves.
       - alert: RaftsmanTaskTrackerDetached
@@ -152,4 +152,4 @@ groups:
         annotations:
           summary: "TaskTracker {{ $labels.instance }} has no leader"
           description: "It gets no work, and what it ran was stopped and runs elsewhere."
-          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/monitoring.md#raftsmantasktrackerdetached
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmantasktrackerdetached

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes a cluster of three small Debians as docs/operations.md tells a person: `test-three.sh ROOT PACKAGE.deb`. `test.sh` runs it in
+# Makes a cluster of three small Debians as docs/operations/cluster.md tells a person: `test-three.sh ROOT PACKAGE.deb`. `test.sh` runs it in
 # namespaces of its own, so that nothing is left of it when it ends, however it does.
 #
 # The shell blocks of the page are typed as they stand, by a user who may use sudo. The first line of each says on which server; where
@@ -7,7 +7,7 @@
 set -euo pipefail
 root=$1
 package=$2
-page=../docs/operations.md
+page=../docs/operations/cluster.md
 section="## Start three JobTrackers"
 work=$(dirname "$root")/three
 MACHINES=(1 2 3)
@@ -75,7 +75,7 @@ typed() {
     shell="set -euo pipefail; touch ~/.open; . ~/.open; $(cat "$block"); export -p > ~/.open"
     timeout "$BLOCK_SECONDS_MAX" ssh -q -F "$work/ssh" "admin@10.0.0.$n" "bash -c $(printf %q "$shell")" < /dev/null > "$work/said" 2>&1 && return
     {
-        say "this block of \"$section\" in docs/operations.md fails on n$n:"
+        say "this block of \"$section\" in docs/operations/cluster.md fails on n$n:"
         sed 's/^/    /' "$block"
         say "it says:"
         sed 's/^/    /' "$work/said"

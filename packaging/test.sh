@@ -36,7 +36,7 @@ say "making a small $release: about a minute"
 debootstrap --variant=minbase --include="systemd,sudo,openssh-server,$needs" "$release" "$root" "$mirror" > "$work/log" 2>&1 \
     || { tail "$work/log" >&2; fail "it cannot be made"; }
 
-say "making a cluster of three, as docs/operations.md says"
+say "making a cluster of three, as docs/operations/cluster.md says"
 unshare --net --mount --pid --fork --kill-child --mount-proc ./test-three.sh "$root" "$package" || fail "it failed, see above"
 
 cp "$package" "$root/raftsman.deb"

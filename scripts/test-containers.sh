@@ -65,7 +65,7 @@ grep -qx OOMPolicy=continue packaging/raftsman-tasktracker.service \
 chart=packaging/helm/raftsman
 # The values that the page shows, and all else that can be switched on, without and with TLS.
 # shellcheck disable=SC2016  # Markdown's quotes
-sed -n '/^```yaml$/,/^```$/{/^```/!p}' docs/containers.md > "$work/values.yaml"
+sed -n '/^```yaml$/,/^```$/{/^```/!p}' docs/operations/containers.md > "$work/values.yaml"
 values=(--values "$work/values.yaml" --set serviceMonitor.enabled=true --set storage.className=fast)
 tls=("${values[@]}" --set insecure=false --set tls.secretName=certificates --set serviceMonitor.tokenSecretName=viewer
     --set 'taskTrackers[0].tokenSecretName=scripts' --set 'taskTrackers[1].tokenSecretName=orders')
@@ -73,7 +73,7 @@ if has helm; then
     helm lint --quiet --strict "$chart" "${values[@]}"
     helm lint --quiet --strict "$chart" "${tls[@]}"
     cmp <(grep -o '{name: .*args: .*}' "$chart/values.yaml") <(grep -o '{name: .*args: .*}' "$work/values.yaml") \
-        || { say "the chart's values and docs/containers.md show different TaskTrackers" >&2; exit 1; }
+        || { say "the chart's values and docs/operations/containers.md show different TaskTrackers" >&2; exit 1; }
     installed() { helm install --dry-run=client --output json raftsman "$chart" "$@" | python3 tests/containers/notes.py; }
     installed "${values[@]}"
     installed "${values[@]}" --set init.enabled=false

@@ -48,7 +48,7 @@ impl Lane {
 pub struct Planting {
     pub bug: Bug,
     pub name: &'static str,
-    /// Of docs/guarantees.md.
+    /// Of docs/reference/guarantees.md.
     pub promise: u8,
     /// The faults of LTS that it is, such as `W1`; empty if it is none.
     pub lts: &'static str,
@@ -256,7 +256,7 @@ mod tests {
     #[test]
     fn the_page_lists_every_bug() {
         const MADE: &str = "<!-- made from src/planted.rs: UPDATE_EXPECT=1 cargo test --lib planted -->\n";
-        let page = include_str!("../docs/planted-bugs.md");
+        let page = include_str!("../docs/internals/planted-bugs.md");
         let by_hand = page.split(MADE).next().expect("split gives at least one part");
         let mut page = format!(
             "{by_hand}{MADE}\n| bug | promise | LTS | found in | by | what it breaks |\n|---|---|---|---|---|---|\n"
@@ -267,7 +267,7 @@ mod tests {
             writeln!(page, "| `{name}` | {promise} | {lts} | {lane} | {checker} | {breaks} |")
                 .expect("a String takes everything");
         }
-        expect_test::expect_file!["../docs/planted-bugs.md"].assert_eq(&page);
+        expect_test::expect_file!["../docs/internals/planted-bugs.md"].assert_eq(&page);
     }
 
     #[cfg(feature = "planted-bugs")]

@@ -1,7 +1,7 @@
 //! Keeps the floors of `src/` apart: what may import what, and who may name which crate.
 //!
 //! It reads the sources as text, so it needs no feature and sees what `cfg` hides. Only code counts: comments and
-//! `#[cfg(test)] mod tests` blocks at the end of a file may look at anything. `docs/architecture.md` draws the floors.
+//! `#[cfg(test)] mod tests` blocks at the end of a file may look at anything. `docs/internals/architecture.md` draws the floors.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -131,7 +131,7 @@ fn every_arrow_between_the_floors_points_down() {
         }
     }
     assert!(sources.len() > 50, "only {} sources were found", sources.len());
-    assert!(report.is_empty(), "imports against the floors of docs/architecture.md:\n{report}");
+    assert!(report.is_empty(), "imports against the floors of docs/internals/architecture.md:\n{report}");
 }
 
 #[test]

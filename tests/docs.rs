@@ -50,7 +50,7 @@ fn pages() -> Vec<(PathBuf, String)> {
 #[test]
 fn each_promise_has_tests_and_they_exist() {
     let known = tests_and_stories();
-    let page = fs::read_to_string(here("docs/testing.md")).expect("the page is there");
+    let page = fs::read_to_string(here("docs/internals/testing.md")).expect("the page is there");
     let (_, promises) = page.split_once("## What holds each promise").expect("the section is there");
     let is_test = |name: &&str| {
         name.contains('_') && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
@@ -59,7 +59,7 @@ fn each_promise_has_tests_and_they_exist() {
     for cells in rows(promises) {
         let named: Vec<&str> = quoted(cells[1]).filter(is_test).collect();
         let missing: Vec<&&str> = named.iter().filter(|name| !known.contains(**name)).collect();
-        assert!(missing.is_empty(), "docs/testing.md names tests that do not exist: {missing:?}");
+        assert!(missing.is_empty(), "docs/internals/testing.md names tests that do not exist: {missing:?}");
         if !named.is_empty() {
             without.retain(|promise| !cells[0].starts_with(*promise));
         }
@@ -153,7 +153,7 @@ fn numbers(cell: &str) -> Vec<u32> {
 #[test]
 fn every_row_of_lts_has_a_test_or_an_argument() {
     let known: BTreeSet<String> = tests_and_stories().union(&workloads()).cloned().collect();
-    let page = fs::read_to_string(here("docs/lts-parity.md")).expect("the page is there");
+    let page = fs::read_to_string(here("docs/internals/lts-parity.md")).expect("the page is there");
     let capabilities = page.split("## The fault windows").next().expect("split gives at least one part");
     let mut wanted: BTreeSet<u32> = (1..=117).collect();
     for cells in rows(capabilities) {
@@ -177,8 +177,8 @@ fn every_row_of_lts_has_a_test_or_an_argument() {
 #[test]
 fn every_fault_window_of_lts_has_a_test_and_most_are_planted() {
     let known: BTreeSet<String> = tests_and_stories().union(&workloads()).cloned().collect();
-    let page = fs::read_to_string(here("docs/lts-parity.md")).expect("the page is there");
-    let bugs = fs::read_to_string(here("docs/planted-bugs.md")).expect("the page is there");
+    let page = fs::read_to_string(here("docs/internals/lts-parity.md")).expect("the page is there");
+    let bugs = fs::read_to_string(here("docs/internals/planted-bugs.md")).expect("the page is there");
     let mut wanted: BTreeSet<String> = (1..=24).map(|number| format!("W{number}")).collect();
     let mut planted = 0;
     for cells in rows(&page).filter(|cells| cells[0].starts_with('W')) {

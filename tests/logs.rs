@@ -1,4 +1,4 @@
-//! What a JobTracker logs, as programs read it: docs/monitoring.md has the names. And that it can log more for a while.
+//! What a JobTracker logs, as programs read it: docs/operations/monitoring.md has the names. And that it can log more for a while.
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
@@ -109,9 +109,9 @@ fn each_line_has_the_names_of_the_page() {
     node.tell_to_stop();
     let stopped = node.until(|line| line["fields"]["message"] == "stopped");
     assert_eq!((stopped["fields"]["name"].as_str(), stopped["level"].as_str()), (Some("n1"), Some("INFO")));
-    let page = include_str!("../docs/monitoring.md");
+    let page = include_str!("../docs/operations/monitoring.md");
     for name in ["timestamp", "level", "target", "fields.message", "fields.name", "span"] {
-        assert!(page.contains(&format!("`{name}`")), "docs/monitoring.md has no {name}");
+        assert!(page.contains(&format!("`{name}`")), "docs/operations/monitoring.md has no {name}");
     }
 }
 

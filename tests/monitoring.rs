@@ -19,7 +19,7 @@ fn words<'a>(text: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
 
 #[test]
 fn every_metric_in_a_rule_or_a_panel_is_on_the_page_of_metrics() {
-    let page = read("docs/metrics.md");
+    let page = read("docs/reference/metrics.md");
     let known: BTreeSet<&str> = words(&page, "raftsman_").collect();
     let dashboard = read("monitoring/dashboard.json");
     let used = ["monitoring/rules.yml", "monitoring/rules.test.yml"].map(read);
@@ -36,12 +36,12 @@ fn every_metric_in_a_rule_or_a_panel_is_on_the_page_of_metrics() {
         seen.insert(name);
     }
     assert!(seen.len() > 30, "only {} names were found", seen.len());
-    assert!(unknown.is_empty(), "docs/metrics.md has none of {unknown:?}");
+    assert!(unknown.is_empty(), "docs/reference/metrics.md has none of {unknown:?}");
 }
 
 #[test]
 fn each_alert_has_a_section_that_says_what_to_do() {
-    let (rules, page) = (read("monitoring/rules.yml"), read("docs/monitoring.md"));
+    let (rules, page) = (read("monitoring/rules.yml"), read("docs/operations/monitoring.md"));
     let sections: BTreeSet<String> = page
         .lines()
         .filter_map(|line| line.strip_prefix("### "))
@@ -51,9 +51,9 @@ fn each_alert_has_a_section_that_says_what_to_do() {
     for alert in &alerts {
         let name = alert.lines().next().expect("split gives a line");
         let (_, link) =
-            alert.split_once("docs/monitoring.md#").unwrap_or_else(|| panic!("{name} has no runbook"));
+            alert.split_once("docs/operations/monitoring.md#").unwrap_or_else(|| panic!("{name} has no runbook"));
         let section = link.lines().next().expect("split gives a line");
-        assert!(sections.contains(section), "docs/monitoring.md has no section {section}");
+        assert!(sections.contains(section), "docs/operations/monitoring.md has no section {section}");
         assert!(section.split("-and-").any(|part| part == name.to_lowercase()), "{name} leads to {section}");
     }
     assert!(alerts.len() > 10, "only {} alerts were found", alerts.len());

@@ -188,7 +188,7 @@ pub(crate) struct Applied {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct AppliedCommand {
-    /// `{"submit": {...}}`: docs/log-export.md has the shapes.
+    /// `{"submit": {...}}`: docs/operations/log-export.md has the shapes.
     pub(crate) command: serde_json::Value,
     /// None as for the digest.
     #[serde(default)]

@@ -1,4 +1,4 @@
-# Added to compose.yaml, this turns on TLS on both ports, and tokens. docs/containers.md says how to make the files in tls/.
+# Added to compose.yaml, this turns on TLS on both ports, and tokens. docs/operations/containers.md says how to make the files in tls/.
 x-jobtracker: &jobtracker
   environment:
     RAFTSMAN_LISTEN__INSECURE: "false"

@@ -1,5 +1,5 @@
 # Three JobTrackers on one machine, and a TaskTracker that runs shell scripts: to try the real thing. One machine is one machine, so
-# what must survive its loss belongs on three. docs/containers.md.
+# what must survive its loss belongs on three. docs/operations/containers.md.
 name: raftsman
 
 x-jobtracker: &jobtracker

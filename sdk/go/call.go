@@ -44,7 +44,7 @@ type Client struct {
 
 // Error is a call that was refused, or that nobody answered in time.
 type Error struct {
-	Reason    string // as in docs/errors.md
+	Reason    string // as in docs/reference/errors.md
 	Message   string
 	Fields    []string // those that are wrong
 	Retryable bool

@@ -31,7 +31,7 @@ func Later(after time.Duration, why string) error {
 	return &Outcome{Action: "EXECUTE_LATER", After: after, Why: why}
 }
 
-// TaskTracker runs the jobs of a node group by the rules of docs/tasktracker-over-http.md.
+// TaskTracker runs the jobs of a node group by the rules of docs/guides/tasktracker-over-http.md.
 type TaskTracker struct {
 	Client    *Client
 	NodeGroup string

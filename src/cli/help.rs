@@ -19,28 +19,28 @@ struct Page {
 }
 
 macro_rules! pages {
-    ($($name:literal $about:literal)*) => {
-        &[$( Page { name: $name, about: $about, text: include_str!(concat!("../../docs/", $name, ".md")) }, )*]
+    ($($name:literal $file:literal $about:literal)*) => {
+        &[$( Page { name: $name, about: $about, text: include_str!(concat!("../../docs/", $file, ".md")) }, )*]
     };
 }
 
 const PAGES: &[Page] = pages! {
-    "alarms" "the rules, what to do about each, and how to be told"
-    "configuration" "each setting of a JobTracker, and the limits of the cluster"
-    "cron" "expressions, time zones and daylight saving"
-    "errors" "each reason of an error, what it means and what to do"
-    "feedback" "how JobClients hear of the end of their jobs"
-    "guarantees" "what is promised, under which faults, and what is not"
-    "jobs" "submit, wait for, stop and repeat jobs; missed runs; exit codes"
-    "log-export" "the shapes of what `raftsman log export` prints"
-    "metrics" "each metric and series"
-    "migrating-from-lts" "how to move, with the SELECTs for `raftsman import lts`"
-    "migrating-from-others" "what becomes of the jobs of XXL-JOB and Dkron"
-    "monitoring" "Prometheus, what to do about each of its alerts, Grafana, logs"
-    "operations" "start, watch, change, upgrade and repair a cluster"
-    "performance" "figures, and the limits to plan with"
-    "security" "turn on TLS and tokens, and who may do what"
-    "tasktracker" "what scripts and HTTP services receive, and how they fence"
+    "alarms" "operations/alarms" "the rules, what to do about each, and how to be told"
+    "configuration" "reference/configuration" "each setting of a JobTracker, and the limits of the cluster"
+    "cron" "guides/cron" "expressions, time zones and daylight saving"
+    "errors" "reference/errors" "each reason of an error, what it means and what to do"
+    "feedback" "guides/feedback" "how JobClients hear of the end of their jobs"
+    "guarantees" "reference/guarantees" "what is promised, under which faults, and what is not"
+    "jobs" "guides/jobs" "submit, wait for, stop and repeat jobs; missed runs; exit codes"
+    "log-export" "operations/log-export" "the shapes of what `raftsman log export` prints"
+    "metrics" "reference/metrics" "each metric and series"
+    "migrating-from-lts" "guides/migrating-from-lts" "how to move, with the SELECTs for `raftsman import lts`"
+    "migrating-from-others" "guides/migrating-from-others" "what becomes of the jobs of XXL-JOB and Dkron"
+    "monitoring" "operations/monitoring" "Prometheus, what to do about each of its alerts, Grafana, logs"
+    "operations" "operations/cluster" "start, watch, change, upgrade and repair a cluster"
+    "performance" "reference/performance" "figures, and the limits to plan with"
+    "security" "operations/security" "turn on TLS and tokens, and who may do what"
+    "tasktracker" "guides/tasktracker" "what scripts and HTTP services receive, and how they fence"
 };
 
 /// Show a page of the reference, what an error means, or the help of a command

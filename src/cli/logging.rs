@@ -1,6 +1,6 @@
 //! Where logs go and how they look: to stderr, so that stdout stays data, for people or as JSON.
 //!
-//! docs/monitoring.md has the names in the JSON; programs read them, so they stay. What is logged is `process::LogFilter`'s.
+//! docs/operations/monitoring.md has the names in the JSON; programs read them, so they stay. What is logged is `process::LogFilter`'s.
 
 use std::io::{self, Write};
 

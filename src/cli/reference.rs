@@ -1,4 +1,4 @@
-//! `docs/cli.md`, made from the commands themselves.
+//! `docs/reference/cli.md`, made from the commands themselves.
 
 use std::fmt::Write as _;
 
@@ -46,5 +46,5 @@ fn describe(page: &mut String, command: &Command, above: &str) {
 
 #[test]
 fn the_page_of_the_command_line_is_fresh() {
-    expect_test::expect_file!["../../docs/cli.md"].assert_eq(&page());
+    expect_test::expect_file!["../../docs/reference/cli.md"].assert_eq(&page());
 }

@@ -128,7 +128,7 @@ impl Handling {
 pub(super) struct Unmet {
     pub(super) status: StatusCode,
     pub(super) code: tonic::Code,
-    /// A reason of docs/errors.md if one applies, otherwise the outcome.
+    /// A reason of docs/reference/errors.md if one applies, otherwise the outcome.
     pub(super) reason: String,
     pub(super) message: String,
 }

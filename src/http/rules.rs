@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn every_call_has_a_path_or_is_a_stream_both_ways() {
         for call in PROTOCOL.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
-            // HTTP/1.1 answers only what was asked to its end; docs/protocol.md has what TaskTrackers call in its place.
+            // HTTP/1.1 answers only what was asked to its end; docs/reference/protocol.md has what TaskTrackers call in its place.
             assert_eq!(rules_of(&call).is_empty(), call.is_client_streaming(), "{}", call.full_name());
         }
     }

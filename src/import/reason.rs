@@ -4,7 +4,7 @@ use std::fmt;
 
 macro_rules! reasons {
     ($($(#[doc = $doc:literal])+ $name:ident = $code:literal,)+) => {
-        /// A code of the report; `docs/migrating-from-lts.md` lists those that an import from LTS has.
+        /// A code of the report; `docs/guides/migrating-from-lts.md` lists those that an import from LTS has.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Reason {
             $($(#[doc = $doc])+ $name,)+

@@ -23,7 +23,7 @@ const GROUPS_MAX: usize = 256;
 /// The name that the groups beyond share.
 const OTHER: &str = "other";
 
-/// A metric: `docs/metrics.md` shows what is here.
+/// A metric: `docs/reference/metrics.md` shows what is here.
 #[derive(Clone, Copy, Debug)]
 pub struct Metric {
     pub name: &'static str,
@@ -506,7 +506,7 @@ mod tests {
                 writeln!(page, "| `{}` | {} | {} |", it.name, it.unit, it.meaning).expect("a String");
             }
         }
-        expect_test::expect_file!["../../docs/metrics.md"].assert_eq(&page);
+        expect_test::expect_file!["../../docs/reference/metrics.md"].assert_eq(&page);
     }
 
     const PAGE: &str = "# Metrics and series

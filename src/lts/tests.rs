@@ -66,7 +66,7 @@ fn the_sample_meets_every_reason_that_a_file_alone_can_have() {
 
 #[test]
 fn the_page_of_the_migration_lists_every_reason() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/migrating-from-lts.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides/migrating-from-lts.md");
     let page = std::fs::read_to_string(page).expect("the page is there");
     let missing: Vec<String> = Reason::ALL
         .iter()
@@ -74,7 +74,7 @@ fn the_page_of_the_migration_lists_every_reason() {
         .map(|reason| format!("| `{reason}` | {} |", reason.about()))
         .filter(|line| !page.contains(line))
         .collect();
-    assert!(missing.is_empty(), "docs/migrating-from-lts.md lacks:\n{}", missing.join("\n"));
+    assert!(missing.is_empty(), "docs/guides/migrating-from-lts.md lacks:\n{}", missing.join("\n"));
 }
 
 fn rows(table: Table, rows: &[&[(&str, &str)]]) -> (Arc<str>, Table, Vec<Record>) {

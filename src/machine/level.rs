@@ -2,7 +2,7 @@
 //!
 //! While a cluster is upgraded, nodes of two releases apply the same log and compare digests. So what a release adds hangs on a
 //! level, which is a row like any other: every node switches it on at the same entry. A new cluster begins at the highest that all of
-//! its nodes know; after an upgrade an operator raises it when no node will go back (docs/operations.md). It never falls.
+//! its nodes know; after an upgrade an operator raises it when no node will go back (docs/operations/cluster.md). It never falls.
 //!
 //! | level | since it | what it switches on |
 //! |---|---|---|

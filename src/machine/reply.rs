@@ -75,7 +75,7 @@ pub enum CancelAnswer {
     NotFound,
 }
 
-/// What became of an act on a job. docs/jobs.md shows when each comes.
+/// What became of an act on a job. docs/guides/jobs.md shows when each comes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ActAnswer {
     /// What executes finishes; nothing else of it is dispatched until it is resumed.

@@ -62,7 +62,7 @@ const fn jobtracker(name: &'static str, take: Take, unit: &'static str, meaning:
     Series { name, of: Of::JobTracker, unit, meaning, take }
 }
 
-/// All series. `docs/metrics.md` shows them.
+/// All series. `docs/reference/metrics.md` shows them.
 pub const SERIES: &[Series] = &[
     group("receiveJobNum", Take::GroupCount(|it| it.submitted), "count", "jobs accepted"),
     group("pushJobNum", Take::GroupCount(|it| it.dispatched), "count", "executions dispatched"),

@@ -144,7 +144,7 @@ impl Called {
 }
 
 fn head(text: &mut String, name: &str) {
-    let metric = METRICS.iter().find(|metric| metric.name == name).expect("docs/metrics.md has it");
+    let metric = METRICS.iter().find(|metric| metric.name == name).expect("docs/reference/metrics.md has it");
     line(text, format_args!("# HELP {name} {}", metric.meaning));
     line(text, format_args!("# TYPE {name} {}", metric.sort));
 }

@@ -1,4 +1,4 @@
-//! Applied entries as JSON, for people and for checkers. `docs/log-export.md` has the shapes; they only grow.
+//! Applied entries as JSON, for people and for checkers. `docs/operations/log-export.md` has the shapes; they only grow.
 //!
 //! Ids are texts like `42.0`, an execution's the u64 that user code gets, also as a text; times are RFC 3339, spans
 //! milliseconds, and `null` is none. Payloads and results are left out, their sizes are told.

@@ -302,7 +302,7 @@ async fn metrics(State(endpoint): State<Endpoint>) -> Result<Response, Response>
     Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response())
 }
 
-/// The gauges of a TaskTracker with their meanings; `docs/metrics.md` shows them.
+/// The gauges of a TaskTracker with their meanings; `docs/reference/metrics.md` shows them.
 pub(crate) const GAUGES: [(&str, &str); 8] = [
     ("raftsman_tasktracker_slots", "Executions that run at a time"),
     ("raftsman_tasktracker_slots_free", "Executions that it would take now"),

@@ -1,5 +1,5 @@
 //! What a job learns about its execution, whoever runs it: one table for the environment that the shell runner gives and
-//! the headers that the http runner sends. docs/tasktracker.md shows the same table; a test holds them together.
+//! the headers that the http runner sends. docs/guides/tasktracker.md shows the same table; a test holds them together.
 //!
 //! Names stay as they are once they are released; a value that a job has not got is left out. Params are beside the table,
 //! since their names are the submitter's.
@@ -129,8 +129,8 @@ mod tests {
     fn the_page_shows_the_table() {
         let row = |fact: &Fact| format!("| `{}` | `{}` | {} |\n", fact.variable, fact.header, fact.meaning);
         let table: String = FACTS.iter().map(row).collect();
-        let page = include_str!("../../docs/tasktracker.md");
-        assert!(page.contains(&table), "docs/tasktracker.md has another table than this:\n{table}");
+        let page = include_str!("../../docs/guides/tasktracker.md");
+        assert!(page.contains(&table), "docs/guides/tasktracker.md has another table than this:\n{table}");
     }
 
     #[test]

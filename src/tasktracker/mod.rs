@@ -279,7 +279,7 @@ impl TaskTrackerBuilder {
 
     /// Serves `/status`, `/info`, `/jobs`, `/metrics` and LTS's commands at `PORT`, which is on loopback, or at
     /// `ADDRESS:PORT`. Whoever reaches it may terminate jobs; from other machines he shows this TaskTracker's token, if it
-    /// has one. docs/http-commands.md has all of it.
+    /// has one. docs/reference/lts-http-commands.md has all of it.
     pub fn http(mut self, address: impl Into<String>) -> TaskTrackerBuilder {
         self.http = Some(address.into());
         self

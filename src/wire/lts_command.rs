@@ -13,7 +13,7 @@ pub const ANY_IDENTITY: &str = "-";
 pub struct LtsAnswer {
     pub success: bool,
     pub msg: Option<String>,
-    /// A reason of docs/errors.md where there is one.
+    /// A reason of docs/reference/errors.md where there is one.
     pub code: Option<String>,
     pub obj: Option<Value>,
 }

@@ -1,7 +1,7 @@
 //! Why a call was refused or failed: one enum that yields the code, both protocols' status, and what to do.
 //!
 //! A reason travels as google.rpc.ErrorInfo with domain `raftsman`. Names never change and are never reused.
-//! `docs/errors.md` is made from this file by its test.
+//! `docs/reference/errors.md` is made from this file by its test.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ macro_rules! reasons {
         }
 
         impl Reason {
-            /// All reasons, in the order of `docs/errors.md`.
+            /// All reasons, in the order of `docs/reference/errors.md`.
             pub const ALL: &'static [Reason] = &[$(Reason::$name),*];
 
             /// The name on the wire, such as `NO_LEADER`.
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn the_errors_page_lists_every_reason() {
-        expect_test::expect_file!["../../docs/errors.md"].assert_eq(&page());
+        expect_test::expect_file!["../../docs/reference/errors.md"].assert_eq(&page());
     }
 
     #[test]

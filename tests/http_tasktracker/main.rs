@@ -1,5 +1,5 @@
 //! The TaskTrackers of `examples/http-tasktracker` as anybody would run them, and all that happens to TaskTrackers: each keeps what
-//! docs/guarantees.md promises of the one in Rust.
+//! docs/reference/guarantees.md promises of the one in Rust.
 
 mod world;
 

@@ -1,5 +1,5 @@
 //! The http runner against a service that does all that services do: it closes idle connections, redirects, fails, is busy,
-//! hangs, and says too much. Every outcome is as docs/tasktracker.md says, and no call is made twice.
+//! hangs, and says too much. Every outcome is as docs/guides/tasktracker.md says, and no call is made twice.
 //!
 //! A few jobs, unless RAFTSMAN_HTTP_JOBS says how many.
 
@@ -82,7 +82,7 @@ async fn headers(socket: &mut BufReader<TcpStream>) -> Option<BTreeMap<String, S
     }
 }
 
-/// What docs/tasktracker.md promises.
+/// What docs/guides/tasktracker.md promises.
 fn check(way: &str, ended: &pb::WaitResponse) {
     let run = ended.run.as_ref().expect("it ran");
     let result = String::from_utf8(run.result.to_vec()).expect("no character is cut");

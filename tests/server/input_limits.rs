@@ -98,7 +98,7 @@ fn lists(message: &MessageDescriptor) -> Vec<Vec<FieldDescriptor>> {
     found
 }
 
-/// The limits in docs/http-api.md.
+/// The limits in docs/reference/http-api.md.
 fn items_max(list: &FieldDescriptor) -> usize {
     match (list.name(), list.kind()) {
         ("jobs", _) => 10_000,

@@ -26,7 +26,9 @@ pub(super) fn commands() -> Vec<Shown> {
         entries.map(|entry| entry.expect("the checkout can be read").path())
     };
     let is_page = |path: &PathBuf| path.is_file() && path.extension().is_some_and(|is| is == "md");
-    let all = within("docs").chain(within("examples").map(|folder| folder.join("README.md")));
+    let sections = ["getting-started", "guides", "operations", "reference", "internals"];
+    let manual = sections.into_iter().flat_map(|section| within(&format!("docs/{section}")));
+    let all = manual.chain(within("examples").map(|folder| folder.join("README.md")));
     let mut pages: Vec<PathBuf> = all.filter(is_page).filter(|path| !path.ends_with("cli.md")).collect();
     pages.sort();
     pages.insert(0, root.join("README.md"));

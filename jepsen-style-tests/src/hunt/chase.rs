@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn every_bug_of_the_lane_has_a_chase_that_can_be_read() {
-        let page = include_str!("../../../docs/planted-bugs.md");
+        let page = include_str!("../../../docs/internals/planted-bugs.md");
         let rows: Vec<Vec<&str>> =
             page.lines().map(|line| line.split('|').map(str::trim).collect()).collect();
         let names =

@@ -10,7 +10,7 @@ use super::tally::{Caught, Tally};
 use crate::disk::text;
 use crate::product::Bug;
 
-/// The seeded world, in a test of the product: the command that docs/planted-bugs.md names.
+/// The seeded world, in a test of the product: the command that docs/internals/planted-bugs.md names.
 pub(super) async fn world(bugs: &[Bug], tally: &mut Tally) -> anyhow::Result<()> {
     let words = [
         "cargo",

@@ -1,4 +1,4 @@
-# All values, with their defaults. docs/containers.md explains the few that matter.
+# All values, with their defaults. docs/operations/containers.md explains the few that matter.
 
 image:
   repository: raftsman

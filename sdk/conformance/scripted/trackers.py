@@ -1,4 +1,4 @@
-"""What a scripted cluster tells TaskTrackers: the promises of a session, by docs/tasktracker-over-http.md."""
+"""What a scripted cluster tells TaskTrackers: the promises of a session, by docs/guides/tasktracker-over-http.md."""
 
 from __future__ import annotations
 

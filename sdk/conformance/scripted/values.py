@@ -1,4 +1,4 @@
-"""Bytes, spans and errors as the HTTP API writes and reads them; docs/http-api.md has the rules."""
+"""Bytes, spans and errors as the HTTP API writes and reads them; docs/reference/http-api.md has the rules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rules of docs/tasktracker-over-http.md, against a JobTracker that breaks what it can."""
+"""The rules of docs/guides/tasktracker-over-http.md, against a JobTracker that breaks what it can."""
 
 from __future__ import annotations
 

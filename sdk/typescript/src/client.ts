@@ -35,7 +35,7 @@ export class CallError extends Error {
   retryAfter = 0;
 
   constructor(
-    /** As in docs/errors.md. */
+    /** As in docs/reference/errors.md. */
     readonly reason: string,
     message: string,
     readonly retryable: boolean,

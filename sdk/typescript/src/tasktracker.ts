@@ -1,4 +1,4 @@
-/** Runs jobs of Raftsman by the rules of docs/tasktracker-over-http.md: an example to be copied and changed. */
+/** Runs jobs of Raftsman by the rules of docs/guides/tasktracker-over-http.md: an example to be copied and changed. */
 import { hostname } from "node:os";
 import { bytes, CallError, type Client, sleep } from "./client.js";
 

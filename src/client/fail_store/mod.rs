@@ -139,7 +139,7 @@ pub struct DeadLetter {
     pub submission: u64,
     pub index: u32,
     pub job: pb::Job,
-    /// Of docs/errors.md, such as `INVALID_ARGUMENT`.
+    /// Of docs/reference/errors.md, such as `INVALID_ARGUMENT`.
     pub reason: String,
     pub message: String,
     /// The cluster may have done it: look for the job by its task id before sending it again.

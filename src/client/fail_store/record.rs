@@ -49,7 +49,7 @@ pub(super) struct DeadJob {
     pub(super) index: u32,
     #[prost(message, optional, tag = "2")]
     pub(super) job: Option<pb::Job>,
-    /// Of docs/errors.md.
+    /// Of docs/reference/errors.md.
     #[prost(string, tag = "3")]
     pub(super) reason: String,
     #[prost(string, tag = "4")]

@@ -3,7 +3,7 @@
 //! The leader judges the cluster and writes into the log what changes, so that an alarm is one alarm whoever leads. What
 //! only one node can know (no leader, its own disk, files and memory) it judges by itself and keeps in memory: `local`.
 //! Each target has a task of its own that looks for what it has not been told, so a target that does not answer holds up
-//! nobody. `docs/alarms.md` is the page for whoever is woken.
+//! nobody. `docs/operations/alarms.md` is the page for whoever is woken.
 
 #[cfg(feature = "server")]
 mod chat;

@@ -1,4 +1,4 @@
-//! What a target is told: the stable shape of a webhook's body, and the words of a mail. `docs/alarms.md` has both.
+//! What a target is told: the stable shape of a webhook's body, and the words of a mail. `docs/operations/alarms.md` has both.
 
 use std::fmt::Write as _;
 

@@ -1,6 +1,6 @@
 //! What a JobTracker is told: sections of settings with their defaults, layered and checked before anything starts.
 //!
-//! One list of settings makes the types, the defaults, the commented `raftsman.toml` and `docs/configuration.md`. The
+//! One list of settings makes the types, the defaults, the commented `raftsman.toml` and `docs/reference/configuration.md`. The
 //! layers: default < file < `RAFTSMAN_SECTION__KEY` < flag. An unknown key is an error; all violations are told at
 //! once, each with its key, where it came from, and what would be right. Not here: limits that change what `apply` does;
 //! they are replicated and change by a command (`machine::limits`).

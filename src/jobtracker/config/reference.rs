@@ -34,7 +34,7 @@ fn write_about(file: &mut String, about: &[&str]) {
     }
 }
 
-/// `docs/configuration.md`.
+/// `docs/reference/configuration.md`.
 #[cfg(test)]
 fn page(allowed: impl Fn(&str, &str) -> String) -> String {
     let mut page = String::from(
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn the_page_in_docs_and_the_file_beside_it_are_fresh() {
-        expect_test::expect_file!["../../../docs/configuration.md"].assert_eq(&(page(allowed) + &limits()));
+        expect_test::expect_file!["../../../docs/reference/configuration.md"].assert_eq(&(page(allowed) + &limits()));
         expect_test::expect_file!["../../../raftsman.toml"].assert_eq(&default_file());
     }
 

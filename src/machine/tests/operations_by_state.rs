@@ -1,6 +1,6 @@
 //! What each operation answers in each state of a job, asked of the machine itself: all of it in `testdata`, which
 //! `UPDATE_EXPECT=1 cargo test --no-default-features --features machine operations_by_state` rewrites, and what users look up in
-//! `docs/jobs.md`.
+//! `docs/guides/jobs.md`.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -68,7 +68,7 @@ const OPERATIONS: &[(&str, &str)] = &[
     ("delete", "delete trade/t"),
 ];
 
-/// The states as `docs/jobs.md` names them: of a job that runs once, and of one that is periodic.
+/// The states as `docs/guides/jobs.md` names them: of a job that runs once, and of one that is periodic.
 const SHOWN_STATES: &[(&str, &str, &str)] = &[
     ("waits", "waiting for its time", "between instants"),
     ("ready", "ready", "ready"),
@@ -78,7 +78,7 @@ const SHOWN_STATES: &[(&str, &str, &str)] = &[
     ("ended", "finished: dead", "finished"),
 ];
 
-/// The operations as `docs/jobs.md` names them.
+/// The operations as `docs/guides/jobs.md` names them.
 const SHOWN_OPERATIONS: &[(&str, &str)] = &[
     ("cancel", "cancel"),
     ("update", "update"),
@@ -233,6 +233,6 @@ fn the_page_of_jobs_shows_the_answers_by_state() {
         });
         writeln!(shown, "| {name} | {} |", answers.collect::<Vec<_>>().join(" | ")).unwrap();
     }
-    let page = include_str!("../../../docs/jobs.md");
-    assert!(page.contains(&shown), "docs/jobs.md has another table than this:\n{shown}");
+    let page = include_str!("../../../docs/guides/jobs.md");
+    assert!(page.contains(&shown), "docs/guides/jobs.md has another table than this:\n{shown}");
 }

@@ -1,4 +1,4 @@
-//! What a service is told about its job, in headers: docs/tasktracker.md has them all.
+//! What a service is told about its job, in headers: docs/guides/tasktracker.md has them all.
 //!
 //! A header takes visible ASCII only. A text with other characters is percent-encoded as in URLs, and [`ENCODED`] names the
 //! header, since a text of ASCII alone stays as it is and may look encoded. Params are one JSON object with such characters

@@ -1,6 +1,6 @@
 """A TaskTracker's session by polls: what it takes, what it has, and when it stops.
 
-`docs/tasktracker-over-http.md` has the rules.
+`docs/guides/tasktracker-over-http.md` has the rules.
 """
 
 from __future__ import annotations
