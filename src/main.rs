@@ -1,4 +1,4 @@
-//! The one binary: all of it is `raftsman::cli`.
+//! The `raftsman` binary. It sets the allocator, registers the build commit and calls `raftsman::cli`.
 
 use std::process::ExitCode;
 

@@ -1,12 +1,13 @@
-//! What a command line that cannot be read is told to write instead, where clap does not know it.
+//! Adds tips to clap's parse errors for common mistakes that clap does not recognize.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, Error};
 
-/// Puts the right advice in place of clap's, which is to write `-- --wiat` where `--payload=--wiat` is meant.
+/// Replaces clap's tip where it misleads. For example, clap suggests `-- --wiat` when the user means
+/// `--payload=--wiat`.
 pub(super) fn correct(error: &mut Error, command: &Command, typed: &[String]) {
     if let Some(option) = option_without_value(error, typed) {
-        let advice = format!("a value that looks like a flag goes behind an equals sign: {option}=VALUE");
+        let advice = format!("to pass a value that looks like a flag, use an equals sign: {option}=VALUE");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
     }
     if error.kind() != ErrorKind::UnknownArgument {
@@ -24,7 +25,7 @@ pub(super) fn correct(error: &mut Error, command: &Command, typed: &[String]) {
     }
 }
 
-/// The option that lacks its value because a flag follows it.
+/// Returns the option that has no value because a flag follows it.
 fn option_without_value(error: &Error, typed: &[String]) -> Option<String> {
     let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg) else { return None };
     let option = option.split(' ').next()?;
@@ -35,29 +36,29 @@ fn option_without_value(error: &Error, typed: &[String]) -> Option<String> {
 }
 
 fn advice(stranger: &str, command: &Command, typed: &[String]) -> Option<String> {
-    // clap names the first letter of `-la`.
+    // For `-la`, clap reports only the first letter.
     let is_it = |word: &&String| *word == stranger || (stranger.len() == 2 && word.starts_with(stranger));
     let word = typed.iter().find(is_it)?;
     let before = typed.iter().take_while(|word| !is_it(word)).last()?;
     let has = |text: &str| typed.iter().any(|word| word == text);
     if stranger.starts_with('-') {
         return takes_value(command, before.strip_prefix("--")?).then(|| {
-            format!("a value that looks like a flag goes behind an equals sign: {before}={}", quoted(word))
+            format!("to pass a value that looks like a flag, use an equals sign: {before}={}", quoted(word))
         });
     }
     if has("--cron") || has("preview") {
-        return Some("an expression is one word, so it goes in quotes: '0 0 2 * * ?'".into());
+        return Some("quote the cron expression so that it is one argument: '0 0 2 * * ?'".into());
     }
-    has("submit").then(|| format!("what the job is given goes with --payload {}", quoted(word)))
+    has("submit").then(|| format!("to pass data to the job, use --payload {}", quoted(word)))
 }
 
-/// Whether some verb has a flag of this name with a value.
+/// Returns whether any subcommand has a flag with this name that takes a value.
 fn takes_value(command: &Command, flag: &str) -> bool {
     let is_it = |arg: &clap::Arg| arg.get_long() == Some(flag) && arg.get_action().takes_values();
     command.get_arguments().any(is_it) || command.get_subcommands().any(|verb| takes_value(verb, flag))
 }
 
-/// As a shell takes it for one word.
+/// Quotes `word`, if necessary, so that a shell reads it as one argument.
 fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "-_./:=,@%+".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
@@ -76,7 +77,7 @@ mod tests {
         let told = |line: &[&str]| {
             let typed: Vec<String> = ["raftsman"].iter().chain(line).map(|word| (*word).to_owned()).collect();
             let command = super::super::command();
-            let mut error = command.clone().try_get_matches_from(&typed).expect_err("it is wrong");
+            let mut error = command.clone().try_get_matches_from(&typed).expect_err("the command line is invalid");
             correct(&mut error, &command, &typed);
             let text = error.to_string();
             text.lines()
@@ -95,16 +96,16 @@ mod tests {
         ];
         expect_test::expect![[r#"
             error: a value is required for '--payload <TEXT>' but none was supplied
-              tip: a value that looks like a flag goes behind an equals sign: --payload=VALUE
+              tip: to pass a value that looks like a flag, use an equals sign: --payload=VALUE
             error: unexpected argument '--wiat' found
               tip: a similar argument exists: '--wait'
-              tip: a value that looks like a flag goes behind an equals sign: --payload=--wiat
+              tip: to pass a value that looks like a flag, use an equals sign: --payload=--wiat
             error: unexpected argument 'echo it's me' found
-              tip: what the job is given goes with --payload 'echo it'\''s me'
+              tip: to pass data to the job, use --payload 'echo it'\''s me'
             error: unexpected argument '0' found
-              tip: an expression is one word, so it goes in quotes: '0 0 2 * * ?'
+              tip: quote the cron expression so that it is one argument: '0 0 2 * * ?'
             error: unexpected argument '0' found
-              tip: an expression is one word, so it goes in quotes: '0 0 2 * * ?'
+              tip: quote the cron expression so that it is one argument: '0 0 2 * * ?'
             error: unexpected argument '-p' found
             error: unexpected argument '--stat' found
               tip: a similar argument exists: '--state'"#]]

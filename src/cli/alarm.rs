@@ -1,4 +1,4 @@
-//! `raftsman alarm`: what is wrong, since when, and who was told.
+//! `raftsman alarm`: lists and silences alarms, and tests notification targets.
 
 use clap::Subcommand;
 
@@ -12,7 +12,7 @@ use crate::domain::Millis;
 use crate::wire::pb::alarm_service_client::AlarmServiceClient;
 use crate::wire::{duration, pb};
 
-/// See and silence alarms, and try who is told
+/// List and silence alarms; test notification targets
 #[derive(Debug, clap::Args)]
 pub(super) struct AlarmCommand {
     #[command(subcommand)]
@@ -21,33 +21,34 @@ pub(super) struct AlarmCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// List alarms, raised and recently recovered
+    /// List active and recently recovered alarms
     ///
-    /// With --here the JobTracker of --addr answers for itself, leader or not, also without a leader:
-    /// with the alarms that only it knows. `raftsman help alarms` says what each rule means.
+    /// With --local, the JobTracker at --addr responds even if the cluster has no leader, and
+    /// includes the alarms that only it knows. See `raftsman help alarms` for the meaning of each
+    /// rule.
     ///
     /// Examples:
     ///   raftsman alarm list --raised
-    ///   raftsman alarm list --addr n2:5870 --here
+    ///   raftsman alarm list --addr n2:5870 --local
     #[command(visible_alias = "ls", verbatim_doc_comment)]
     List(List),
-    /// List who is told of alarms, and how that went at the JobTracker that answers
+    /// List notification targets with the delivery counts of the responding JobTracker
     ///
     /// Example:
     ///   raftsman alarm targets
     #[command(verbatim_doc_comment)]
     Targets {
-        /// Ask the JobTracker of --addr, not whoever leads
-        #[arg(long)]
+        /// Query the JobTracker at --addr instead of the leader
+        #[arg(long = "local", alias = "here")]
         here: bool,
     },
-    /// List the silences that are in force
+    /// List active silences
     ///
     /// Example:
     ///   raftsman alarm silences
     #[command(verbatim_doc_comment)]
     Silences,
-    /// Tell nobody of an alarm for a while; it is listed all the same
+    /// Suppress an alarm's notifications temporarily; the alarm is still listed
     ///
     /// Examples:
     ///   raftsman alarm silence backlog_age trade --for 2h
@@ -56,14 +57,14 @@ enum Verb {
     Silence {
         #[command(flatten)]
         which: Which,
-        /// For how long, at most 90 days
-        #[arg(long = "for", value_name = "SPAN", default_value = "1h")]
+        /// How long the silence lasts, at most 90 days
+        #[arg(long = "for", value_name = "DURATION", default_value = "1h")]
         span: Millis,
-        /// Who wants that, for people; else the name of this machine
+        /// Name to record as the author of the silence. Default: cli@HOSTNAME
         #[arg(long, value_name = "NAME")]
         by: Option<String>,
     },
-    /// End a silence before its time
+    /// End a silence early
     ///
     /// Example:
     ///   raftsman alarm unsilence backlog_age trade
@@ -71,39 +72,39 @@ enum Verb {
     Unsilence {
         #[command(flatten)]
         which: Which,
-        /// Who wants that, for people; else the name of this machine
+        /// Name to record as the author of the change. Default: cli@HOSTNAME
         #[arg(long, value_name = "NAME")]
         by: Option<String>,
     },
-    /// Send a test notification to a target, from the JobTracker that leads
+    /// Send a test notification from the leader to a target
     ///
     /// Example:
     ///   raftsman alarm test mail
     #[command(verbatim_doc_comment)]
     Test {
-        /// The target: the name of a webhook, or mail
+        /// Name of a webhook, or `mail`
         target: String,
     },
 }
 
 #[derive(Debug, clap::Args)]
 struct List {
-    /// Only alarms that are raised
+    /// Only alarms that are currently raised
     #[arg(long)]
     raised: bool,
-    /// Only this rule, such as dead_run
+    /// Only alarms of this rule, such as dead_run
     #[arg(long, value_name = "RULE")]
     rule: Option<String>,
-    /// Ask the JobTracker of --addr, not whoever leads
-    #[arg(long)]
+    /// Query the JobTracker at --addr instead of the leader
+    #[arg(long = "local", alias = "here")]
     here: bool,
 }
 
 #[derive(Debug, clap::Args)]
 struct Which {
-    /// The rule, such as backlog_age
+    /// Alarm rule, such as backlog_age
     rule: String,
-    /// The subject, such as a node group; else all of the rule
+    /// Alarm subject, such as a node group. Default: all subjects of the rule
     subject: Option<String>,
 }
 
@@ -118,7 +119,7 @@ const COLUMNS: [Column; 11] = [
     wide("LOCAL_TO"),
     wide("VALUE"),
     wide("THRESHOLD"),
-    wide("TOLD"),
+    wide("NOTIFIED"),
 ];
 const TARGETS: [Column; 5] =
     [column("TARGET"), column("KIND"), column("SENT"), column("FAILED"), column("ERROR")];
@@ -225,11 +226,11 @@ async fn test(global: &Global, target: String) -> Outcome {
     let call = async |via, request| AlarmServiceClient::new(via).test_target(request).await;
     let answer = client.call(request, call).await?;
     if !answer.delivered {
-        let problem = format!("{target} was not told by {}: {}", answer.node, answer.error);
+        let problem = format!("{} could not notify {target}: {}", answer.node, answer.error);
         return Err(Failure::Failed(anyhow::anyhow!(problem)));
     }
     if matches!(global.output().format, Format::Table | Format::Wide) {
-        say(format_args!("{target} was told by {}", answer.node));
+        say(format_args!("{} sent a test notification to {target}", answer.node));
         return Ok(());
     }
     let row =

@@ -170,7 +170,7 @@ impl<'a> Invocation<'a> {
         self.source(id) == Some(ValueSource::CommandLine)
     }
 
-    /// The argument's value in lower case, wherever it came from; empty if it has none.
+    /// Returns the argument's value from any source in lower case, or an empty string if it has none.
     pub(super) fn value(&self, id: &str) -> String {
         self.values(id).first().map(|value| value.to_lowercase()).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! `raftsman audit`: who changed what.
+//! `raftsman audit`: lists and exports the audit log.
 
 use clap::Subcommand;
 
@@ -12,7 +12,7 @@ use crate::client::Via;
 use crate::wire::pb;
 use crate::wire::pb::audit_service_client::AuditServiceClient;
 
-/// See who changed what, from where and why
+/// View the audit log of changes
 #[derive(Debug, clap::Args)]
 pub(super) struct AuditCommand {
     #[command(subcommand)]
@@ -21,14 +21,15 @@ pub(super) struct AuditCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// List the acts that changed something, the newest first
+    /// List audited actions, newest first
     ///
-    /// For admins, and operators of all node groups. `-o jsonl` exports everything that matches, line by line.
+    /// Requires the admin role, or the operator role for all node groups. With `-o jsonl`, every
+    /// matching record is exported, one per line.
     ///
     /// Examples:
     ///   raftsman audit list
     ///   raftsman audit list --target 42.0
-    ///   raftsman audit list --by shop --what "job cancel" -g trade --since 1w -o json
+    ///   raftsman audit list --by shop --action "job cancel" -g trade --since 1w -o json
     ///   raftsman audit list -o jsonl > audit.jsonl
     #[command(visible_alias = "ls", verbatim_doc_comment)]
     List(List),
@@ -36,23 +37,23 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct List {
-    /// Only acts of this token, by its name or id; `owner` is whoever used a JobTracker's own secret, `anybody` whoever was
-    /// not asked who he is
+    /// Only actions by this token (name or id). `owner` matches callers that used a JobTracker's own secret;
+    /// `anybody` matches callers that did not have to authenticate
     #[arg(long, value_name = "TOKEN")]
     by: Option<String>,
-    /// Only such acts: the words of the command that does them, such as "job cancel", or one of the words
-    #[arg(long, value_name = "WORDS")]
+    /// Only this action, named like its command (such as "job cancel") or by one word of that name
+    #[arg(long = "action", alias = "what", value_name = "ACTION")]
     what: Option<String>,
-    /// Only acts on this node group, or on what is in it
+    /// Only actions on this node group or its contents
     #[arg(short = 'g', long, value_name = "GROUP")]
     node_group: Option<String>,
-    /// Only acts on this job, run, task, node group, node, token or alarm
+    /// Only actions on this job, run, task id, node group, node, token or alarm
     #[arg(long, value_name = "NAME")]
     target: Option<String>,
-    /// Only from this time on, such as 2031-04-05T06:07:08Z, or 15m for so long ago
+    /// Only actions at or after this time: 2031-04-05T06:07:08Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME")]
     since: Option<When>,
-    /// Only before this time
+    /// Only actions before this time
     #[arg(long, value_name = "TIME")]
     until: Option<When>,
     #[command(flatten)]
@@ -63,13 +64,13 @@ const COLUMNS: [Column; 12] = [
     column("TIME"),
     column("BY"),
     column("FROM"),
-    column("WHAT"),
+    column("ACTION"),
     column("TARGET"),
     column("NODE_GROUP"),
     column("OUTCOME"),
     column("REASON"),
     wide("TASK_ID"),
-    wide("SIGNED"),
+    wide("CLAIMED_NAME"),
     wide("ROLE"),
     wide("TOKEN"),
 ];

@@ -1,4 +1,4 @@
-//! `raftsman auth`: who may call the cluster.
+//! `raftsman auth`: creates, lists and revokes API tokens.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use crate::jobtracker::OWN_SECRET_FILE;
 use crate::wire::pb::access_service_client::AccessServiceClient;
 use crate::wire::{duration, pb};
 
-/// Make tokens, and see who may do what
+/// Manage API tokens
 #[derive(Debug, clap::Args)]
 pub(super) struct AuthCommand {
     #[command(subcommand)]
@@ -24,62 +24,69 @@ pub(super) struct AuthCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Show who you are to the cluster
+    /// Show the identity and role of your token
     ///
     /// Example:
     ///   raftsman auth whoami
     #[command(verbatim_doc_comment)]
     Whoami,
-    /// Make a token; its secret is printed now and never again
+    /// Create an API token and print its secret, which is shown only once
     ///
-    /// Roles: admin may do everything; operator steers jobs, queues, TaskTrackers and alarms; submitter
-    /// submits jobs and acts on them; tasktracker takes jobs; viewer reads. Whoever may submit to a
-    /// TaskTracker that runs scripts runs them there, so give a submitter its kinds.
+    /// Roles:
+    ///   admin        full access
+    ///   operator     manages jobs, queues, TaskTrackers and alarms
+    ///   submitter    submits and manages jobs
+    ///   tasktracker  receives and runs jobs
+    ///   viewer       read-only access
+    ///
+    /// A token that can submit to a TaskTracker that runs scripts can run code on that host. Use
+    /// --kind to restrict submitter tokens.
     ///
     /// Examples:
     ///   raftsman auth create shop --role submitter -g trade --kind order.ship
     ///   raftsman auth create w1 --role tasktracker -g trade --for 90d -o id > token
     #[command(verbatim_doc_comment)]
     Create {
-        /// A name for people
+        /// Human-readable name of the token
         name: String,
-        /// admin, operator, submitter, tasktracker or viewer
+        /// Role of the token: admin, operator, submitter, tasktracker or viewer
         #[arg(long, value_parser = str::parse::<Role>)]
         role: Role,
-        /// Only for this node group; can be given many times
+        /// Only allow access to this node group; repeatable
         #[arg(short = 'g', long = "node-group", visible_alias = "group", value_name = "GROUP")]
         groups: Vec<String>,
-        /// Only for jobs of this kind; can be given many times
+        /// Only allow jobs of this kind; repeatable
         #[arg(long = "kind", value_name = "KIND")]
         kinds: Vec<String>,
-        /// How long it lasts; else until it is revoked
-        #[arg(long = "for", value_name = "SPAN")]
+        /// How long the token is valid. Default: until it is revoked
+        #[arg(long = "for", value_name = "DURATION")]
         lifetime: Option<Millis>,
     },
-    /// List tokens, without their secrets
+    /// List API tokens, without their secrets
     ///
     /// Example:
     ///   raftsman auth list
     #[command(visible_alias = "ls", verbatim_doc_comment)]
     List,
-    /// Take a token's rights away, at once
+    /// Revoke an API token immediately
     ///
     /// Example:
     ///   raftsman auth revoke k3x9q2ab
     #[command(verbatim_doc_comment)]
     Revoke {
-        /// Its id, which stands between the first and the second `_`, or the whole token
+        /// The whole token, or its id (the part between the first and second `_`)
         token: String,
     },
-    /// Make a new admin's token from a JobTracker's own disk, when all others are lost
+    /// Create a new admin token when all others are lost
     ///
-    /// Run it on the machine of a JobTracker that runs, as a user who may read its data.
+    /// Run this on the host of a running JobTracker, as a user who can read its data directory. The
+    /// command authenticates with the secret that is stored there.
     ///
     /// Example:
     ///   raftsman auth recover --data-dir /var/lib/raftsman
     #[command(verbatim_doc_comment)]
     Recover {
-        /// The JobTracker's node.data_dir
+        /// The JobTracker's data directory (node.data_dir)
         #[arg(long, default_value = "/var/lib/raftsman", value_name = "DIRECTORY")]
         data_dir: PathBuf,
     },
@@ -128,7 +135,7 @@ impl AuthCommand {
                     idempotency: named(),
                     ..Default::default()
                 };
-                // The secret counts at its own JobTracker alone.
+                // Only the JobTracker that owns this secret accepts it.
                 let line = global.connect.straight_as(global.connect.access().token_file(own)).await?;
                 let answer = AccessServiceClient::new(line).create_token(request).await;
                 made(global, answer.map_err(|status| ClientError::Refused(status.into()))?.into_inner())
@@ -142,7 +149,7 @@ async fn whoami(global: &Global) -> Outcome {
     let call = async |via, request| service(via).get_caller(request).await;
     let caller = client.call(pb::GetCallerRequest {}, call).await?;
     if !caller.asked {
-        say(format_args!("this cluster asks nobody who he is: everybody is an admin"));
+        say(format_args!("authentication is disabled on this cluster: every caller is an admin"));
     }
     let role = role(caller.role());
     let json = json::shown(&caller);
@@ -153,7 +160,7 @@ async fn whoami(global: &Global) -> Outcome {
 fn made(global: &Global, made: pb::CreateTokenResponse) -> Outcome {
     let json = json::shown(&made);
     let row = Row { id: made.secret.clone(), cells: vec![made.secret], json };
-    say("this secret is kept nowhere; put it into a file that its owner alone can read");
+    say("this secret cannot be shown again; save it in a file that only its owner can read");
     Ok(global.output().print(Shape::One, &[column("SECRET")], &[row])?)
 }
 
@@ -186,7 +193,7 @@ async fn revoke(global: &Global, token: String) -> Outcome {
     let call = async |via, request| service(via).revoke_token(request).await;
     let done = client.call(request, call).await?;
     if !done.revoked {
-        return Err(Failure::NotFound(format!("there is no token {token_id:?}; see `raftsman auth list`")));
+        return Err(Failure::NotFound(format!("token {token_id:?} was not found; see `raftsman auth list`")));
     }
     let json = json::shown(&done);
     let row = Row { id: token_id.clone(), cells: vec![token_id], json };

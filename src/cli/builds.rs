@@ -1,4 +1,4 @@
-//! Tells the builds of a cluster's members apart, by version, commit and highest feature level.
+//! Identifies the builds that a cluster's members run, by version, commit and highest feature level.
 //!
 //! Several releases have the same version and report no commit; their feature levels differ.
 
@@ -10,12 +10,13 @@ use super::connect::Connect;
 use crate::domain::Millis;
 use crate::wire::pb;
 
-/// An advertised address may be unreachable from here, and the build is not worth a long wait.
+/// The timeout is short because an advertised address may be unreachable from this host, and the build is
+/// only informational.
 const MEMBER_TIMEOUT: Millis = Millis::from_secs(1);
-/// The level of the release that reports none.
+/// The feature level of the first release, which does not report one.
 const FIRST_FEATURE_LEVEL: u32 = 1;
 
-/// Each build with the names of the members that run it. Members that are down are left out.
+/// Describes each build with the names of the members that run it. Members that are down are omitted.
 pub(super) fn describe(nodes: &[pb::ClusterNode]) -> Vec<String> {
     let mut builds: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for node in nodes.iter().filter(|node| !node.version.is_empty()) {

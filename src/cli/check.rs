@@ -1,4 +1,5 @@
-//! `raftsman node check`: whether one JobTracker is alive, or ready, as an exit code. For containers and scripts without curl.
+//! `raftsman node check`: reports the liveness or readiness of one JobTracker as an exit code, for containers
+//! and scripts that have no curl.
 
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -11,7 +12,7 @@ use crate::wire::{Fault, Reason};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Check {
-    /// Whether clients may be sent there: it follows a leader closely. Else only whether it answers
+    /// Check readiness (the node is caught up with a leader and can serve clients) instead of liveness
     #[arg(long)]
     ready: bool,
 }
@@ -24,9 +25,9 @@ impl Check {
             answer.map_err(|status| unavailable(status.message()))
         };
         let answer = tokio::time::timeout(global.connect.patience.into(), ask).await;
-        let answer = answer.map_err(|_| unavailable("it does not answer in time"))??.into_inner();
+        let answer = answer.map_err(|_| unavailable("the JobTracker did not respond within --request-timeout"))??.into_inner();
         if self.ready && answer.status() != ServingStatus::Serving {
-            return Err(unavailable("it is not ready; /readyz says why"));
+            return Err(unavailable("the JobTracker is not ready; see /readyz for the reason"));
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! `raftsman cluster`: who is in it, how each stands, and changes of that.
+//! `raftsman cluster`: shows the status of the cluster and changes its membership, leader and feature level.
 
 use std::io::{self, BufRead as _, IsTerminal as _};
 
@@ -15,7 +15,7 @@ use crate::client::ClientError;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 use crate::wire::{Reason, pb};
 
-/// See and change the cluster of JobTrackers
+/// Inspect and manage the JobTracker cluster
 #[derive(Debug, clap::Args)]
 pub(super) struct ClusterCommand {
     #[command(subcommand)]
@@ -24,106 +24,109 @@ pub(super) struct ClusterCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Make a cluster of the JobTrackers that were started with the same --join
+    /// Initialize a cluster from JobTrackers started with the same --join
     ///
-    /// Run it at any of them, or at all of them at once: one cluster comes of it. Running it again changes nothing.
+    /// You can run this against any of the JobTrackers, or against all of them at once; exactly one
+    /// cluster is created. Running it again has no effect.
     ///
     /// Example:
     ///   raftsman cluster init --addr n1:5870
     #[command(verbatim_doc_comment)]
     Init {
-        /// Peer addresses of the first voters, with commas between; else those of the node's --join
+        /// Comma-separated peer addresses of the initial voters. Default: the node's --join list
         #[arg(long, value_delimiter = ',', value_name = "PEERS")]
         join: Vec<String>,
-        /// Begin at this feature level, so that JobTrackers of an older release can join
+        /// Start at this feature level, so that JobTrackers of an older release can join
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
         feature_level: u32,
     },
-    /// Show every JobTracker: role, term, log positions, lag
+    /// Show the role, term, log position and lag of every JobTracker
     ///
-    /// Answered by any JobTracker, also without a leader.
+    /// Any JobTracker can respond, even when the cluster has no leader.
     ///
     /// Example:
     ///   raftsman cluster status -o wide
     #[command(verbatim_doc_comment)]
     Status,
-    /// Add a running JobTracker as a learner: it receives the log and does not vote
+    /// Add a running JobTracker as a learner, which replicates the log but does not vote
     ///
     /// Example:
     ///   raftsman cluster add n4:5871 && raftsman cluster promote n4
     #[command(verbatim_doc_comment)]
     Add {
-        /// Its peer address
+        /// Peer address of the JobTracker to add
         #[arg(value_name = "PEER_ADDRESS")]
         peer_address: String,
     },
-    /// Make a learner that has caught up a voter
+    /// Promote a learner that has caught up to a voter
     ///
     /// Example:
     ///   raftsman cluster promote n4
     #[command(verbatim_doc_comment)]
     Promote {
-        /// Its id or name
+        /// Id or name of the learner
         node: String,
     },
-    /// Remove a JobTracker; refused where it would leave no live majority
+    /// Remove a JobTracker, unless that would leave the cluster without a quorum
     ///
     /// Example:
     ///   raftsman cluster remove n4 --yes
     #[command(visible_alias = "rm", verbatim_doc_comment)]
     Remove {
-        /// Its id or name
+        /// Id or name of the JobTracker
         node: String,
-        /// Do not ask
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
     },
-    /// Show the digest of one JobTracker's tables: equal on all of them at an equal index
+    /// Show the state digest of one JobTracker
     ///
-    /// The JobTracker that is asked answers for itself.
+    /// The digest is a hash of the tables of the JobTracker at --addr. At the same log index, all
+    /// JobTrackers must have the same digest.
     ///
     /// Example:
     ///   raftsman cluster digest --addr n2:5870
     #[command(verbatim_doc_comment)]
     Digest {
-        /// Wait until this entry is applied
-        #[arg(long, default_value_t, value_name = "INDEX")]
+        /// Wait until the JobTracker has applied this log index
+        #[arg(long = "min-index", alias = "at-least", default_value_t, value_name = "INDEX")]
         at_least: u64,
     },
-    /// Show the replicated limits: how long what is kept; --set changes some, for the whole cluster
+    /// Show or change cluster-wide limits, such as retention periods
     ///
     /// Example:
-    ///   raftsman cluster limits --set finished_kept=3d --set biz_log_bytes_max=256KiB
+    ///   raftsman cluster limits --set finished_retention=3d --set biz_log_bytes_max=256KiB
     #[command(verbatim_doc_comment)]
     Limits(LimitsCommand),
-    /// End an upgrade: switch on what needs the new release on every JobTracker
+    /// Finish an upgrade by enabling the features of the new release
     ///
-    /// Run it once all of them run the new release and none will go back: from then on an older
-    /// release refuses their data directories. Running it again changes nothing.
+    /// Run this when every JobTracker runs the new release and you no longer need to roll back.
+    /// Afterwards, older releases cannot open the data directories. Running it again has no effect.
     ///
     /// Example:
     ///   raftsman cluster finish-upgrade
     #[command(verbatim_doc_comment)]
     FinishUpgrade,
-    /// Go on from one stopped JobTracker when the disks of a majority are gone for good
+    /// Recover from one stopped JobTracker after permanently losing a majority
     ///
-    /// It becomes the first node of a new cluster, with all that it has itself. What others had
-    /// acknowledged without it is lost. Refused while a majority answers. Without --yes it says what is
-    /// given up, and does nothing. Choose the node that has the highest entry, and run it as the user that
-    /// the JobTracker runs as.
+    /// The node becomes the first member of a new cluster and keeps all of its own data. Changes
+    /// that the other nodes acknowledged without it are lost. The command fails while a majority
+    /// still responds. Without --yes, it only reports the data that would be lost.
+    ///
+    /// Choose the node with the highest log index, and run the command as the JobTracker's user.
     ///
     /// Example:
     ///   raftsman cluster recover --data-dir /var/lib/raftsman
     #[cfg(feature = "server")]
     #[command(verbatim_doc_comment)]
     Recover(super::recover::Recover),
-    /// Hand the leadership over
+    /// Transfer leadership to another JobTracker
     ///
     /// Example:
     ///   raftsman cluster transfer-leader --to n2
     #[command(verbatim_doc_comment)]
     TransferLeader {
-        /// Id or name of the next leader; else the other voter that answers and is furthest
+        /// Id or name of the new leader. Default: the most up-to-date other voter that responds
         #[arg(long, value_name = "NODE")]
         to: Option<String>,
     },
@@ -174,7 +177,7 @@ async fn init(global: &Global, request: pb::InitRequest) -> Outcome {
             let call = async |via, request| cluster(via).init(request).await;
             client.call(request, call).await?
         }
-        // Where callers are asked who they are, nobody can say it yet.
+        // Authentication is required, but no token exists before the cluster is initialized.
         Err(Failure::Cluster(error)) if error.reason() == Some(Reason::Unauthenticated) => {
             let made = ClusterServiceClient::new(global.connect.straight().await?).init(request).await;
             made.map_err(|status| ClientError::Refused(status.into()))?.into_inner()
@@ -183,16 +186,17 @@ async fn init(global: &Global, request: pb::InitRequest) -> Outcome {
     };
     if !answer.token.is_empty() {
         say(
-            "the first token, an admin's, is printed now and kept nowhere; put it into a file that its owner alone can read",
+            "the initial admin token is shown only once; save it in a file that only its owner \
+             can read",
         );
         if global.output == Format::Id {
-            say(format_args!("it is {}", answer.token));
+            say(format_args!("admin token: {}", answer.token));
         }
     }
     let json = json::shown(&answer);
-    let (done, id) = (if answer.already { "existed" } else { "made" }, answer.cluster_id);
+    let (done, id) = (if answer.already { "existed" } else { "created" }, answer.cluster_id);
     let row = Row { id: id.clone(), cells: vec![id, done.into(), answer.token.clone()], json };
-    let columns = [column("CLUSTER"), column("DONE"), column("TOKEN")];
+    let columns = [column("CLUSTER"), column("RESULT"), column("TOKEN")];
     let shown = if answer.token.is_empty() { &columns[..2] } else { &columns[..] };
     Ok(global.output().print(Shape::One, shown, &[row])?)
 }
@@ -205,7 +209,7 @@ async fn status(global: &Global) -> Outcome {
     status.nodes.sort_by_key(|node| (node.role() != pb::NodeRole::Leader, node.name.clone()));
     if matches!(global.output, Format::Table | Format::Wide) {
         say(match (status.cluster_id.as_str(), status.leader_id.as_str()) {
-            ("", _) => "not part of a cluster yet: run `raftsman cluster init` once".to_owned(),
+            ("", _) => "this JobTracker is not part of a cluster yet; run `raftsman cluster init` once".to_owned(),
             (id, "") => format!("cluster {id}, term {}: NO LEADER is known", status.term),
             (id, _) => format!("cluster {id}, term {}, time {}", status.term, json::time(status.time)),
         });
@@ -216,8 +220,8 @@ async fn status(global: &Global) -> Outcome {
     }
     if let Some(level) = upgradable(&status) {
         say(format!(
-            "all run a release that knows feature level {level}, the cluster is at {}: run `raftsman cluster finish-upgrade` once \
-             none will go back",
+            "all JobTrackers support feature level {level}, but the cluster is at {}; run \
+             `raftsman cluster finish-upgrade` when you no longer need to roll back",
             status.feature_level
         ));
     }
@@ -225,7 +229,7 @@ async fn status(global: &Global) -> Outcome {
     Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
 }
 
-/// The feature level to which the cluster can be raised, if it can.
+/// Returns the feature level that the cluster can be raised to, if it is higher than the current one.
 fn upgradable(status: &pb::StatusResponse) -> Option<u32> {
     let known = status.nodes.iter().map(|node| node.feature_level_max).min()?;
     (status.feature_level > 0 && known > status.feature_level).then_some(known)
@@ -277,7 +281,7 @@ async fn add(global: &Global, peer_address: String) -> Outcome {
     let answer = client.call(pb::AddNodeRequest { peer_address, idempotency: named() }, call).await?;
     let node = answer.node.unwrap_or_default();
     say(format!(
-        "{} is a learner now; `raftsman cluster promote {}` once its lag is small",
+        "{} joined as a learner; run `raftsman cluster promote {}` when it has caught up",
         node.name, node.name
     ));
     print_address(global, &node)
@@ -315,15 +319,16 @@ async fn finish_upgrade(global: &Global) -> Outcome {
             answer.feature_level, newer.name, newer.feature_level_max
         )));
     }
-    let (level, done) = (answer.feature_level.to_string(), if answer.already { "was so" } else { "raised" });
+    let (level, done) = (answer.feature_level.to_string(), if answer.already { "unchanged" } else { "raised" });
     let row = Row { id: level.clone(), cells: vec![level, done.into()], json: json::shown(&answer) };
-    Ok(global.output().print(Shape::One, &[column("FEATURE_LEVEL"), column("DONE")], &[row])?)
+    Ok(global.output().print(Shape::One, &[column("FEATURE_LEVEL"), column("RESULT")], &[row])?)
 }
 
 async fn transfer_leader(global: &Global, to: Option<String>) -> Outcome {
     let client = global.connect.client().await?;
     let ask = async |via, request| cluster(via).status(request).await;
-    // The call is repeated when its leader is gone, which is just what it asks for: the term makes it happen once.
+    // The client retries when the leader changes, and this request itself changes the leader. Sending the
+    // term prevents a retry from transferring leadership a second time.
     let term = client.read(pb::StatusRequest {}, ask).await?.term;
     let call = async |via, request| cluster(via).transfer_leader(request).await;
     let request = pb::TransferLeaderRequest { node: to.unwrap_or_default(), term };
@@ -331,21 +336,21 @@ async fn transfer_leader(global: &Global, to: Option<String>) -> Outcome {
     print_address(global, &answer.leader.unwrap_or_default())
 }
 
-/// Nothing is destroyed by accident: without a terminal to ask at, `--yes` must be there.
+/// Asks the user to confirm a destructive action. Without a terminal, `--yes` is required.
 pub(super) fn confirm(what: &str, yes: bool) -> Outcome {
     if yes {
         return Ok(());
     }
     if !io::stdin().is_terminal() {
-        return Err(Failure::usage("--yes", format!("is missing: this would {what}")));
+        return Err(Failure::usage("--yes", format!("is required without a terminal: this would {what}")));
     }
-    say(format!("This will {what}. Type yes to go on:"));
+    say(format!("This will {what}. Type yes to continue:"));
     let mut answer = String::new();
     io::stdin().lock().read_line(&mut answer)?;
     if answer.trim() == "yes" {
         Ok(())
     } else {
-        Err(Failure::usage("--yes", "was not given: nothing was done"))
+        Err(Failure::usage("--yes", "was not given and the prompt was declined; nothing changed"))
     }
 }
 
@@ -373,7 +378,7 @@ mod tests {
     fn removing_without_a_yes_and_without_a_terminal_is_refused() {
         assert!(confirm("remove n1", true).is_ok());
         if !io::stdin().is_terminal() {
-            let refused = confirm("remove n1", false).expect_err("nobody can be asked");
+            let refused = confirm("remove n1", false).expect_err("there is no terminal to prompt at");
             assert_eq!(refused.exit_code(), 2);
             assert!(refused.message().contains("this would remove n1"), "{}", refused.message());
         }

@@ -1,4 +1,4 @@
-//! `raftsman config`: print, check and explain the configuration of a JobTracker.
+//! `raftsman config`: generates, validates and shows the configuration of a JobTracker.
 
 use std::io::Write as _;
 
@@ -13,7 +13,7 @@ use super::output::{Row, Shape, column, say};
 use crate::domain::redact_tokens;
 use crate::jobtracker::config::default_file;
 
-/// Print, check and explain the configuration of a JobTracker
+/// Generate, validate and show JobTracker configuration
 #[derive(Debug, clap::Args)]
 pub(super) struct ConfigCommand {
     #[command(subcommand)]
@@ -22,15 +22,15 @@ pub(super) struct ConfigCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Print a configuration file with every setting, commented, at its default
+    /// Print a commented configuration file with every setting at its default
     ///
     /// Example:
     ///   raftsman config init > /etc/raftsman/raftsman.toml
     #[command(verbatim_doc_comment)]
     Init,
-    /// Check a configuration, and name everything that is wrong with it
+    /// Validate a configuration and report every error
     ///
-    /// It also loads the TLS files, so run it as the user that the JobTracker runs as.
+    /// This also loads the TLS files, so run it as the JobTracker's user.
     ///
     /// Example:
     ///   raftsman config validate --config raftsman.toml
@@ -38,11 +38,11 @@ enum Verb {
     Validate {
         #[command(flatten)]
         settings: Box<Settings>,
-        /// Do not load the TLS files, for a configuration that is meant for another machine
+        /// Do not load the TLS files; use this to validate a configuration for another host
         #[arg(long)]
         skip_tls_files: bool,
     },
-    /// Show the settings
+    /// Show settings with their values and sources
     ///
     /// Example:
     ///   RAFTSMAN_RAFT__HEARTBEAT=50ms raftsman config show --effective
@@ -50,11 +50,13 @@ enum Verb {
     Show {
         #[command(flatten)]
         settings: Box<Settings>,
-        /// Every setting with where its value comes from; else only those that are not at their default
+        /// Show every setting, including those at their default
         #[arg(long)]
         effective: bool,
     },
-    /// Print a hash over every setting but those of [node] and [listen]: the same on JobTrackers that are set alike
+    /// Print a hash of the settings, to compare configuration across JobTrackers
+    ///
+    /// The hash covers every setting except those in the `node` and `listen` sections.
     ///
     /// Example:
     ///   raftsman config hash --config raftsman.toml
@@ -69,10 +71,10 @@ impl ConfigCommand {
             Verb::Validate { settings, skip_tls_files } => {
                 let options = settings.load()?.config.node_options(&host_name());
                 if !skip_tls_files {
-                    let warnings = options.check_tls_files().context("the TLS files cannot be used")?;
+                    let warnings = options.check_tls_files().context("cannot load the TLS files")?;
                     warnings.iter().for_each(|warning| say(format_args!("warning: {warning}")));
                 }
-                say("the configuration is right");
+                say("the configuration is valid");
                 Ok(())
             }
             Verb::Show { settings, effective } => show(global, *settings, effective),

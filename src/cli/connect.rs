@@ -1,4 +1,4 @@
-//! How a command reaches the cluster.
+//! The global connection flags, and the clients and gRPC channels that commands build from them.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,17 +19,17 @@ use crate::wire::pb::node_service_client::NodeServiceClient;
 use crate::wire::pb::selection_service_client::SelectionServiceClient;
 use crate::wire::{Fault, Reason, pb};
 
-/// The largest answer that is read: a page of 1,000 jobs.
+/// The maximum response size, which is enough for a page of 1,000 jobs.
 pub(super) const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// Where a command looks that was told nothing.
+/// The address used when neither `--addr` nor `RAFTSMAN_ADDR` is set.
 const ADDRESS_DEFAULT: &str = "127.0.0.1:5870";
-/// A JobTracker that is gone is noticed within seconds, also by a call that waits for long.
+/// Keepalive pings detect a dead JobTracker within seconds, even during a long poll.
 const KEEPALIVE: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Connect {
-    /// JobTrackers to ask, `host:port` with commas between; any one of the cluster will do
+    /// Comma-separated JobTracker addresses (host:port); any one member of the cluster is enough
     #[arg(
         long,
         global = true,
@@ -39,45 +39,56 @@ pub(super) struct Connect {
         value_name = "ADDRESSES"
     )]
     pub(super) addr: String,
-    /// Whether to speak TLS: off, prefer or require; required if an address begins with https:// or a file is given
+    /// TLS mode: off, prefer or require. Default: require if an address starts with https:// or a CA file is
+    /// given
     #[arg(long, global = true, env = "RAFTSMAN_TLS", hide_env_values = true, value_parser = link::mode, value_name = "MODE")]
     pub(super) tls: Option<Mode>,
-    /// Trusted CAs, in PEM. Default: the system's. The http runner trusts both for its URL
+    /// PEM file of trusted CAs. Default: the system CAs. The http runner trusts both for its URL
     #[arg(long, global = true, env = "RAFTSMAN_CA_FILE", hide_env_values = true, value_name = "FILE")]
     pub(super) ca_file: Option<PathBuf>,
-    /// The file with your token, if the cluster asks who calls; or RAFTSMAN_TOKEN has the token itself
+    /// File that contains your API token. Alternatively, set RAFTSMAN_TOKEN to the token itself
     #[arg(long, global = true, env = "RAFTSMAN_TOKEN_FILE", hide_env_values = true, value_name = "FILE")]
     pub(super) token_file: Option<PathBuf>,
-    /// How long a call may take with all its repetitions, such as 10s
-    #[arg(long, global = true, default_value = "10s", value_name = "SPAN")]
+    /// Time limit for each request, including retries
+    #[arg(
+        long = "request-timeout",
+        alias = "patience",
+        global = true,
+        default_value = "10s",
+        value_name = "DURATION"
+    )]
     pub(super) patience: Millis,
 }
 
 impl Connect {
-    /// The address as the next command needs it: nothing where that finds it by itself.
+    /// Returns the `--addr` flag for a suggested follow-up command, or an empty string if that command would
+    /// use the same address by default.
     pub(super) fn as_flag(&self) -> String {
         let found = std::env::var("RAFTSMAN_ADDR").unwrap_or_else(|_| ADDRESS_DEFAULT.into());
         if self.addr == found { String::new() } else { format!(" --addr {}", self.addr) }
     }
 
+    /// Connects a client that follows the leader.
+    ///
     /// # Errors
-    /// If no JobTracker answers in time.
+    /// Fails if no JobTracker responds in time.
     pub(super) async fn client(&self) -> Result<JobClient, Failure> {
         self.client_with(self.access()).await
     }
 
-    /// The same with another token, or as somebody else.
+    /// Like `client`, with other credentials or TLS settings.
     ///
     /// # Errors
-    /// If no JobTracker answers in time.
+    /// Fails if no JobTracker responds in time.
     pub(super) async fn client_with(&self, access: Access) -> Result<JobClient, Failure> {
         Ok(self.named().access(access).connect().await?)
     }
 
-    /// One that saves in `directory` what it cannot submit within the patience.
+    /// Opens a client that saves jobs to the FailStore in `directory` if it cannot submit them within the
+    /// request timeout.
     ///
     /// # Errors
-    /// If the directory cannot be used or another process uses it.
+    /// Fails if the directory is unusable or another process is using it.
     pub(super) fn saving_client(&self, directory: &Path) -> Result<JobClient, Failure> {
         let options = FailStoreOptions::at(directory).save_after(self.patience.into());
         Ok(self.named().fail_store(options).open()?)
@@ -91,7 +102,7 @@ impl Connect {
         builder.identity(format!("cli@{name}")).patience(patience)
     }
 
-    /// How the JobTrackers are spoken to.
+    /// Returns the TLS settings and credentials for connecting to JobTrackers.
     pub(super) fn access(&self) -> Access {
         let access = self.tls.map_or_else(Access::new, |mode| Access::new().tls(mode));
         let access = match &self.ca_file {
@@ -106,20 +117,21 @@ impl Connect {
 }
 
 impl Connect {
-    /// A connection to the first of the addresses that answers, leader or not: for what a JobTracker says of itself.
+    /// Connects to the first reachable address without following the leader, for requests about that
+    /// JobTracker itself.
     ///
     /// # Errors
-    /// If none of them answers in time.
+    /// Fails if no address responds in time.
     pub(super) async fn straight(&self) -> Result<Line, Failure> {
         self.straight_as(self.access()).await
     }
 
-    /// The same as somebody else.
+    /// Like `direct_channel`, with other credentials or TLS settings.
     ///
     /// # Errors
-    /// If none of them answers in time.
+    /// Fails if no address responds in time.
     pub(super) async fn straight_as(&self, access: Access) -> Result<Line, Failure> {
-        let mut problem = String::from("no address is given");
+        let mut problem = String::from("no JobTracker address was given");
         let Way { addresses, dialer, token } =
             link::way(Some(&self.addr), access).map_err(ClientError::Wrong)?;
         let bearer = token
@@ -128,7 +140,7 @@ impl Connect {
         for address in addresses {
             match connect(&dialer, address.as_str(), self.patience.into()).await {
                 Ok(channel) => return Ok(InterceptedService::new(channel, bearer)),
-                Err(error) => problem = format!("no jobtracker answers at {address}: {error}"),
+                Err(error) => problem = format!("cannot connect to a JobTracker at {address}: {error}"),
             }
         }
         Err(ClientError::NotDone(Fault::not_applied(Reason::NoJobTracker, problem)).into())
@@ -136,7 +148,7 @@ impl Connect {
 }
 
 impl Connect {
-    /// A connection to one member at its advertised address, and the cluster as that member sees it.
+    /// Connects to one member at its advertised address, and returns that member's view of the cluster.
     ///
     /// # Errors
     /// If it does not respond, or the address leads to another JobTracker from here, as it can behind a tunnel.
@@ -177,7 +189,8 @@ async fn connect(
         .await
 }
 
-/// A mutating call without a client session is named, so that a repetition gets the first answer.
+/// Returns a random request id. Requests without a client session use one as their idempotency key, so that a
+/// retry receives the original response.
 pub(super) fn fresh_name() -> String {
     format!("cli-{:016x}", fastrand::u64(..))
 }

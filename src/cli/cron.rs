@@ -1,4 +1,4 @@
-//! `raftsman cron`: what an expression means, before it is submitted. Works without a cluster.
+//! `raftsman cron`: previews a cron expression before it is submitted. It needs no cluster.
 
 use clap::{Subcommand, ValueEnum};
 use serde_json::json;
@@ -10,12 +10,12 @@ use super::span::TypedTime;
 use crate::calendar::{describe, preview, typed, weekday_note};
 use crate::domain::{Clock, CronSchedule, DstRule, SystemClock};
 
-/// As many instants as `CalendarService` gives.
+/// The same limit as in `CalendarService`.
 const INSTANTS_MAX: usize = 1_000;
-/// The zone of an expression without `--tz`.
+/// The time zone of an expression when `--tz` is not given.
 pub(super) const ZONE_DEFAULT: &str = "UTC";
 
-/// Understand cron expressions
+/// Preview cron expressions
 #[derive(Debug, clap::Args)]
 pub(super) struct CronCommand {
     #[command(subcommand)]
@@ -24,10 +24,10 @@ pub(super) struct CronCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Show the next instants of an expression, and the expression in words
+    /// Describe a cron expression and show its next scheduled times
     ///
-    /// Quartz (6 or 7 fields, one of the two day fields is `?`), Vixie (5 fields), @hourly and its
-    /// like, or @every 90s.
+    /// Accepts Quartz syntax (6 or 7 fields, with `?` in one of the two day fields), Vixie syntax
+    /// (5 fields), shortcuts such as @hourly, and intervals such as @every 90s.
     ///
     /// Examples:
     ///   raftsman cron preview '0 15 10 ? * MON-FRI' --tz America/New_York
@@ -39,39 +39,40 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct Preview {
-    /// The expression, in quotes
+    /// Cron expression, in quotes
     #[arg(value_name = "EXPR")]
     expression: String,
-    /// The zone of the expression (default: UTC) and of --after: an IANA name, or an offset such as GMT+8
+    /// Time zone of the expression (default: UTC) and of --after: an IANA name, or an offset such as GMT+8
     #[arg(long, value_name = "ZONE")]
     tz: Option<String>,
-    /// What happens to wall times that a change of the clocks skips or repeats
+    /// How to handle local times that a daylight saving change skips or repeats
     #[arg(long, value_enum, ignore_case = true, default_value_t)]
     dst: Dst,
-    /// How many instants: 1 to 1000
+    /// Number of scheduled times to show, from 1 to 1000
     #[arg(short = 'n', long, default_value_t = 10, value_name = "COUNT")]
     count: usize,
-    /// Only instants after this one, such as 2031-04-05T06:07:08Z; else after now
+    /// Only times after this one, such as 2031-04-05T06:07:08Z. Default: now
     #[arg(long, value_name = "TIME")]
     after: Option<TypedTime>,
 }
 
-/// The DST rules as the command line writes them.
+/// The command-line form of `DstRule`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(super) enum Dst {
-    /// A daily time runs once every day; a pattern through the hour ticks through both
+    /// Daily schedules run once every day; schedules that fire throughout the hour run in both passes of a
+    /// repeated hour
     #[default]
     Auto,
-    /// Skipped in the gap; the second one in the overlap (LTS)
+    /// Skip nonexistent times; run repeated times on their second occurrence (as LTS does)
     #[value(alias = "skip_second")]
     SkipSecond,
-    /// Skipped in the gap; the first one in the overlap
+    /// Skip nonexistent times; run repeated times on their first occurrence
     #[value(alias = "skip_first")]
     SkipFirst,
-    /// Shifted in the gap; the first one in the overlap
+    /// Shift nonexistent times forward; run repeated times on their first occurrence
     #[value(alias = "shift_first")]
     ShiftFirst,
-    /// Shifted in the gap; both in the overlap
+    /// Shift nonexistent times forward; run repeated times on both occurrences
     #[value(alias = "shift_both")]
     ShiftBoth,
 }
@@ -108,7 +109,7 @@ impl CronCommand {
 impl Preview {
     fn run(self, global: &Global) -> Outcome {
         if !(1..=INSTANTS_MAX).contains(&self.count) {
-            return Err(Failure::usage("--count", format!("is {}; 1 to {INSTANTS_MAX}", self.count)));
+            return Err(Failure::usage("--count", format!("is {}; must be between 1 and {INSTANTS_MAX}", self.count)));
         }
         let after = self.after.map(|after| after.resolve("--after", self.tz.as_deref())).transpose()?;
         let after = after.unwrap_or_else(|| SystemClock.wall());

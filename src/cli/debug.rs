@@ -1,6 +1,7 @@
-//! `raftsman debug bundle`: what somebody who helps wants to see, in one archive, and nothing that he must not.
+//! `raftsman debug bundle`: collects diagnostics into one archive that is safe to share.
 //!
-//! It has no payloads, results or job logs. All text goes through [`redacted`] on its way in.
+//! The archive contains no payloads, results or job logs. All text passes through [`redacted`] before it is
+//! added.
 
 mod archive;
 mod redact;
@@ -26,13 +27,13 @@ use crate::domain::{Clock, SystemClock};
 use crate::wire::pb;
 use crate::wire::pb::alarm_service_client::AlarmServiceClient;
 
-/// The newest part of a log that is taken.
+/// Only this many bytes from the end of the log are included.
 const LOG_BYTES_MAX: usize = 4 << 20;
 const LOG_LINES: &str = "10000";
-/// What the package calls the JobTracker.
+/// The name of the JobTracker's systemd unit in the package.
 const UNIT: &str = "raftsman-jobtracker";
 
-/// Gather what helps to find a fault
+/// Collect diagnostics for troubleshooting
 #[derive(Debug, clap::Args)]
 pub(super) struct DebugCommand {
     #[command(subcommand)]
@@ -41,12 +42,13 @@ pub(super) struct DebugCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Write one archive for whoever helps you, without secrets
+    /// Write a diagnostics archive with secrets removed
     ///
-    /// It has this machine's configuration, and of each JobTracker how it stands, its metrics, memory
-    /// and threads. The log is this machine's: of systemd's journal, or of --log. Payloads, results and
-    /// job logs stay out, tokens and passwords are struck out. What cannot be had is named in
-    /// missing.txt. It is a tar.gz: look into it before you send it.
+    /// The tar.gz archive contains this host's configuration and log, and the status, metrics,
+    /// memory use and threads of every JobTracker. The log comes from the systemd journal, or from
+    /// --log. Payloads, results and job logs are excluded, and tokens and passwords are redacted.
+    /// Anything that could not be collected is listed in missing.txt. Review the archive before you
+    /// share it.
     ///
     /// Example:
     ///   raftsman debug bundle raftsman-debug.tar.gz
@@ -56,23 +58,23 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct Bundle {
-    /// The archive
+    /// Path of the archive to write
     file: PathBuf,
-    /// A file with the log of the JobTracker; its end is taken
+    /// JobTracker log file to include; only its last 4 MiB are used
     #[arg(long, value_name = "FILE")]
     log: Option<PathBuf>,
     #[command(flatten)]
     settings: Settings,
 }
 
-/// The archive so far, and what is not in it.
+/// The archive being built, and the items that could not be collected.
 struct Gathered {
     archive: Archive,
     missing: Vec<String>,
 }
 
 impl Gathered {
-    /// Adds a text, or the reason why there is none.
+    /// Adds a redacted file, or records why it is missing.
     fn add(&mut self, name: &str, text: Result<String, impl Display>) {
         match text {
             Ok(text) => self.archive.add(name, redacted(&text).as_bytes()),
@@ -117,14 +119,14 @@ impl Bundle {
     }
 }
 
-/// Each setting with where it is from.
+/// Lists each setting with its value and source.
 fn configuration(settings: Settings) -> Result<String, anyhow::Error> {
     let settings = settings.load()?.effective();
     let lines = settings.iter().map(|one| format!("{} = {}    # {}\n", one.key, one.value, one.origin));
     Ok(lines.collect())
 }
 
-/// The end of the file, or of what systemd has of this machine's JobTracker.
+/// Returns the tail of `file`, or of the local JobTracker's systemd journal.
 fn log(file: Option<&Path>) -> Result<String, anyhow::Error> {
     let bytes = match file {
         Some(file) => std::fs::read(file)?,
@@ -134,9 +136,9 @@ fn log(file: Option<&Path>) -> Result<String, anyhow::Error> {
             journal.stdin(Stdio::null()).output()?.stdout
         }
     };
-    anyhow::ensure!(!bytes.is_empty(), "there are no lines; name a file with --log");
+    anyhow::ensure!(!bytes.is_empty(), "the log is empty; specify a log file with --log");
     let end = &bytes[bytes.len().saturating_sub(LOG_BYTES_MAX)..];
-    // The first line was cut, and with it what would tell a secret in it.
+    // Drop the truncated first line, because it may have lost the prefix that marks a secret for redaction.
     let whole = if end.len() < bytes.len() {
         end.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default()
     } else {

@@ -1,6 +1,7 @@
-//! `raftsman dev`: a cluster in one process, with a TaskTracker, to look at and to try things.
+//! `raftsman dev`: runs a development cluster and a TaskTracker in one process.
 //!
-//! Everything listens on loopback, the data is thrown away, and nobody is asked who they are: not for production.
+//! It is not for production: it listens only on loopback, has no authentication, and deletes its data by
+//! default.
 
 mod demo;
 
@@ -27,21 +28,22 @@ use crate::tasktracker::{ShellRunner, TaskTracker, TaskTrackerError};
 use crate::tls::Mode;
 use crate::wire::pb;
 
-/// More nodes in one process show nothing new.
+/// More nodes in one process would demonstrate nothing more.
 const NODES_MAX: u16 = 5;
-/// Executions at a time.
+/// The number of jobs that the TaskTracker runs at once.
 const CONCURRENCY: u32 = 8;
-/// It keeps next to nothing, so that it works on a full laptop too.
+/// A development cluster stores very little, so it should also work on a nearly full disk.
 const DISK_FREE_MIN_PERCENT: u64 = 1;
-/// How long a call may take: longer than the first election.
+/// The request timeout, which must be longer than the first election takes.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// How long running jobs may finish after Ctrl-C.
+/// How long running jobs have to finish after Ctrl-C.
 const DRAIN: Duration = Duration::from_secs(2);
 
-/// Run a cluster in this process to try things: no configuration, no authentication, throw-away data
+/// Run a local development cluster with no configuration or authentication
 ///
-/// A TaskTracker of node group `default` runs two kinds: `echo` gives the payload back, `sh` runs it
-/// as a shell script.
+/// Data is deleted on exit unless you pass --data-dir. A built-in TaskTracker in node group
+/// `default` runs two kinds of job: `echo` returns the payload, and `sh` runs it as a shell
+/// script.
 ///
 /// Examples:
 ///   raftsman dev
@@ -50,28 +52,30 @@ const DRAIN: Duration = Duration::from_secs(2);
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Dev {
-    /// How many JobTrackers: 1 to 5
+    /// Number of JobTrackers, from 1 to 5
     #[arg(long, default_value_t = 1, value_name = "COUNT")]
     nodes: u16,
-    /// The client port of the first JobTracker; the next ports are its peer port and those of the others; 0 takes any
+    /// Client port of the first JobTracker. Its peer port and the other nodes use the following ports; 0
+    /// picks free ports
     #[arg(long, default_value_t = 5870)]
     port: u16,
-    /// Keep the data here; else it is thrown away
+    /// Store data in this directory. Default: a temporary directory that is deleted on exit
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
-    /// Run a first job and show it, and keep a job running every 10 seconds
+    /// Run a first job, then create sample jobs, including one that runs every 10 seconds
     #[arg(long)]
     demo: bool,
-    /// Run one job, show it, and exit
+    /// Run one job, print its result and exit
     #[arg(long, conflicts_with = "demo")]
     once: bool,
-    /// Which events are logged; RAFTSMAN_LOG wins
-    // What openraft logs as an error it also returns, and Ctrl-C at any time is none.
+    /// Log filter; RAFTSMAN_LOG takes precedence
+    // openraft also returns every error that it logs, and it logs errors after a Ctrl-C, which is not a
+    // failure.
     #[arg(long, default_value = "error,openraft=off", value_name = "FILTER")]
     log: String,
 }
 
-/// Where the data is.
+/// The data directory of the development cluster.
 enum Data {
     Kept(PathBuf),
     ThrownAway(TempDir),
@@ -86,7 +90,7 @@ impl Data {
     }
 }
 
-/// All that runs, in the order in which it is stopped.
+/// The running components, in the order in which they are stopped.
 struct Everything {
     tasktracker: JoinHandle<Result<(), TaskTrackerError>>,
     stop_tasktracker: CancellationToken,
@@ -97,7 +101,7 @@ struct Everything {
 impl Dev {
     pub(super) async fn run(self) -> Outcome {
         if !(1..=NODES_MAX).contains(&self.nodes) {
-            return Err(Failure::usage("--nodes", format!("is {}; 1 to {NODES_MAX}", self.nodes)));
+            return Err(Failure::usage("--nodes", format!("is {}; must be between 1 and {NODES_MAX}", self.nodes)));
         }
         logging::start(Style::Text, &self.log)?;
         let stopped = told_to_stop().await;
@@ -114,7 +118,7 @@ impl Dev {
         let data = match &self.data_dir {
             Some(path) => Data::Kept(path.clone()),
             None => Data::ThrownAway(
-                TempDir::with_prefix("raftsman-dev-").context("cannot make a temporary directory")?,
+                TempDir::with_prefix("raftsman-dev-").context("cannot create a temporary directory")?,
             ),
         };
         let mut nodes = Vec::new();
@@ -139,7 +143,7 @@ impl Dev {
         let port = |offset: u16| match self.port {
             0 => Ok(0),
             first => first.checked_add(2 * number + offset).ok_or_else(|| {
-                Failure::usage("--port", format!("is {first}; too near to the last port, 65535"))
+                Failure::usage("--port", format!("is {first}; the cluster's ports would exceed 65535"))
             }),
         };
         let name = format!("n{}", number + 1);
@@ -151,7 +155,8 @@ impl Dev {
         })
     }
 
-    /// Says what is there, does what was asked for, and waits unless it was only once.
+    /// Initializes the cluster, prints the banner and runs the requested sample jobs. It returns only with
+    /// `--once` or on an error.
     async fn show(&self, everything: &Everything) -> Outcome {
         let client = JobClient::builder()
             .addresses(addresses(&everything.nodes))
@@ -185,7 +190,7 @@ impl Everything {
             Ok(Err(error)) => tracing::error!(%error, "the tasktracker failed"),
             Err(error) => tracing::error!(%error, "the tasktracker panicked"),
         }
-        // All at once: those who stop last could hand their leadership to nobody.
+        // Stop all nodes at once. Otherwise the last ones would try to transfer leadership with no peer left.
         join_all(self.nodes.iter().map(Running::stop)).await;
     }
 }
@@ -194,7 +199,7 @@ fn addresses(nodes: &[Running]) -> String {
     nodes.iter().map(|node| node.tracker.client_addr().to_string()).collect::<Vec<_>>().join(",")
 }
 
-/// Once for a data directory; a kept one has its cluster already.
+/// Initializes the cluster. This has no effect on a data directory from an earlier run.
 async fn init(client: &JobClient, nodes: &[Running]) -> Outcome {
     let addresses = nodes.iter().map(|node| node.tracker.peer_addr().to_string()).collect();
     let call = async |via, request| cluster(via).init(request).await;
@@ -231,7 +236,7 @@ fn banner(everything: &Everything) -> String {
         .map(|node| format!("{} {}", node.tracker.name(), node.tracker.client_addr()))
         .collect();
     let fate = match &everything.data {
-        Data::Kept(_) => "kept",
+        Data::Kept(_) => "kept on exit",
         Data::ThrownAway(_) => "deleted on exit; --data-dir keeps it",
     };
     format!(
@@ -250,10 +255,10 @@ fn banner(everything: &Everything) -> String {
 }
 
 fn try_this(nodes: &[Running]) -> String {
-    // The first node listens where commands look by themselves, unless it was told otherwise.
+    // Commands use port 5870 by default, so `--addr` is needed only for another port.
     let addr = match nodes[0].tracker.client_addr().port() {
         5870 => String::new(),
         _ => format!(" --addr {}", nodes[0].tracker.client_addr()),
     };
-    format!("\nTry:  raftsman{addr} job submit echo --payload '{{\"hi\":1}}' --wait\nCtrl-C ends it.")
+    format!("\nTry:  raftsman{addr} job submit echo --payload '{{\"hi\":1}}' --wait\nPress Ctrl-C to stop.")
 }

@@ -1,4 +1,5 @@
-//! `raftsman fail-store`: what a JobClient has saved in a directory, and what becomes of it.
+//! `raftsman fail-store`: inspects and replays the durable outbox in which a JobClient saves jobs while the
+//! cluster is unreachable.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use super::output::{Column, Row, Shape, column, say, wide};
 use crate::client::{DeadLetter, FailStoreContents, JobClient, SavedJob};
 use crate::domain::{Millis, Timestamp};
 
-/// See and steer what a JobClient has saved while no JobTracker answered
+/// Manage jobs that a JobClient saved locally while the cluster was unreachable
 #[derive(Debug, clap::Args)]
 pub(super) struct FailStoreCommand {
     #[command(subcommand)]
@@ -21,50 +22,53 @@ pub(super) struct FailStoreCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Show how much waits in a FailStore, also while a JobClient uses it
+    /// Show the size of a FailStore's backlog, even while a JobClient is using it
     ///
     /// Example:
     ///   raftsman fail-store status /var/lib/shop/failstore
     #[command(verbatim_doc_comment)]
     Status {
-        /// The FailStore's directory
-        #[arg(value_name = "DIR")]
+        /// FailStore directory
+        #[arg(value_name = "DIRECTORY")]
         directory: PathBuf,
     },
-    /// List the jobs that wait and the dead letters, in the order in which they were saved
+    /// List saved jobs and dead letters in the order in which they were saved
     ///
-    /// WAITING: was not sent yet. TRIED: was sent and not answered; it is sent again as the same request. DEAD: the
-    /// cluster refused it, or can no longer tell whether it was done. Nothing is changed.
+    /// This command does not change the FailStore. States:
+    ///   WAITING  not sent yet
+    ///   TRIED    sent without a response; it will be retried as the same request
+    ///   DEAD     rejected, or the cluster can no longer determine whether it was accepted
     ///
     /// Example:
     ///   raftsman fail-store list /var/lib/shop/failstore --dead -o wide
     #[command(verbatim_doc_comment)]
     List {
-        /// The FailStore's directory
-        #[arg(value_name = "DIR")]
+        /// FailStore directory
+        #[arg(value_name = "DIRECTORY")]
         directory: PathBuf,
-        /// Only the dead letters
+        /// Only dead letters
         #[arg(long)]
         dead: bool,
     },
-    /// Send what waits, for a JobClient that does not run
+    /// Send the saved jobs of a JobClient that is not running
     ///
-    /// Exits 4 if something still waits, 6 if the cluster refused some of it (see `list --dead`).
+    /// Exits 4 if jobs are still waiting, or 6 if the cluster rejected any (see `list --dead`).
     ///
     /// Example:
     ///   raftsman fail-store replay /var/lib/shop/failstore --timeout 5m
     #[command(verbatim_doc_comment)]
     Replay {
-        /// The FailStore's directory
-        #[arg(value_name = "DIR")]
+        /// FailStore directory
+        #[arg(value_name = "DIRECTORY")]
         directory: PathBuf,
-        /// How long to try
-        #[arg(long, value_name = "SPAN", default_value = "60s")]
+        /// How long to keep trying
+        #[arg(long, value_name = "DURATION", default_value = "60s")]
         timeout: Millis,
     },
-    /// Let dead letters wait again, as new requests
+    /// Requeue dead letters as new requests
     ///
-    /// One that may have been done is only taken with --maybe-done: look for its job by the task id first.
+    /// A dead letter that the cluster may already have accepted requires --allow-duplicates. Search
+    /// for its job by task id first.
     ///
     /// Example:
     ///   raftsman fail-store resend /var/lib/shop/failstore 0.0
@@ -72,11 +76,11 @@ enum Verb {
     Resend {
         #[command(flatten)]
         letters: Letters,
-        /// Also those that may have been done
-        #[arg(long)]
+        /// Also resend dead letters that the cluster may already have accepted
+        #[arg(long = "allow-duplicates", alias = "maybe-done")]
         maybe_done: bool,
     },
-    /// Forget dead letters
+    /// Delete dead letters
     ///
     /// Example:
     ///   raftsman fail-store discard /var/lib/shop/failstore --all
@@ -87,17 +91,17 @@ enum Verb {
     },
 }
 
-/// Which dead letters.
+/// The dead letters that a command applies to.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 struct Letters {
-    /// The FailStore's directory
-    #[arg(value_name = "DIR")]
+    /// FailStore directory
+    #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
-    /// Dead letters, as `list` names them
+    /// Dead letter ids, as shown by `list`
     #[arg(value_name = "LETTER", required_unless_present = "all")]
     ids: Vec<String>,
-    /// All dead letters
+    /// Select all dead letters
     #[arg(long, conflicts_with = "ids")]
     all: bool,
 }
@@ -116,12 +120,13 @@ impl FailStoreCommand {
 
 fn look(directory: &Path) -> Result<FailStoreContents, Failure> {
     FailStoreContents::look(directory).map_err(|error| {
-        let told = "give the directory of `job submit --fail-store` or of the JobClient";
+        let told = "specify the directory used by `job submit --fail-store` or by the JobClient";
         Failure::NotFound(format!("no failstore in {}: {error}\n  {told}", directory.display()))
     })
 }
 
-/// Opens a store that is there: a JobClient would make one where a path is mistyped.
+/// Opens an existing FailStore. It checks first, because a JobClient would create a new store at a mistyped
+/// path.
 fn open(global: &Global, directory: &Path) -> Result<(FailStoreContents, JobClient), Failure> {
     Ok((look(directory)?, global.connect.saving_client(directory)?))
 }
@@ -184,7 +189,7 @@ fn letter_row(letter: &DeadLetter) -> Row {
     let (id, job) = (letter.id(), &letter.job);
     let (saved, died) = (letter.saved_at.to_string(), letter.died_at.to_string());
     let reason = match letter.maybe_done {
-        true => format!("{} (may have been done)", letter.reason),
+        true => format!("{} (may have been accepted)", letter.reason),
         false => letter.reason.clone(),
     };
     let message = &letter.message;
@@ -202,24 +207,25 @@ fn letter_row(letter: &DeadLetter) -> Row {
 
 async fn replay(global: &Global, directory: &Path, timeout: Millis) -> Outcome {
     let (before, client) = open(global, directory)?;
-    // What still waits afterwards is told below.
+    // A timeout is reported below, as jobs that are still waiting.
     let _ = tokio::time::timeout(Duration::from(timeout), client.fail_store_drained()).await;
     let stats = client.fail_store_stats().unwrap_or_default();
     let died = stats.dead_letters.saturating_sub(before.dead_letters.len());
-    // By what is left: a job is counted as sent a moment after it has left the store.
+    // Derive this from the remaining jobs, because the counter of sent jobs lags slightly behind their
+    // removal from the store.
     let sent = before.waiting.len().saturating_sub(stats.waiting_jobs + died);
-    say(format_args!("{sent} sent, {} wait, {died} refused", stats.waiting_jobs));
+    say(format_args!("{sent} sent, {} waiting, {died} rejected", stats.waiting_jobs));
     if stats.waiting_jobs > 0 {
         let (waiting, shown) = (stats.waiting_jobs, directory.display());
         let again = global.next(format_args!("fail-store replay {shown}"));
         return Err(Failure::GoesOn(format!(
-            "{waiting} jobs still wait in {shown}\n  `{again}` goes on with them"
+            "{waiting} jobs are still waiting in {shown}\n  Run `{again}` to continue"
         )));
     }
     match died {
         0 => Ok(()),
         _ => Err(Failure::Conflict(format!(
-            "{died} jobs were refused; see `raftsman fail-store list {} --dead`",
+            "{died} jobs were rejected; see `raftsman fail-store list {} --dead`",
             directory.display()
         ))),
     }
@@ -246,7 +252,7 @@ impl Letters {
         for letter in &letters {
             client.discard(letter).await?;
         }
-        say(format_args!("{} forgotten", letters.len()));
+        say(format_args!("{} discarded", letters.len()));
         Ok(())
     }
 
@@ -256,14 +262,15 @@ impl Letters {
         if let Some(letter) = letters.iter().find(|letter| letter.maybe_done && !maybe_done) {
             let (id, task_id) = (letter.id(), &letter.job.task_id);
             return Err(Failure::Conflict(format!(
-                "{id} may have been done: look for task id {task_id}, then give --maybe-done or discard it"
+                "{id} may already have been accepted; search for task id {task_id}, then pass \
+                 --allow-duplicates or discard it"
             )));
         }
         for letter in &letters {
             client.resend(letter).await?;
         }
         say(format_args!(
-            "{} wait again; `raftsman fail-store replay` or the JobClient sends them",
+            "{} requeued; `raftsman fail-store replay` or the JobClient will send them",
             letters.len()
         ));
         Ok(())

@@ -1,4 +1,4 @@
-//! Failpoints of a process: armed by `FAILPOINTS`, listed by `raftsman failpoints`.
+//! Enables the failpoints named in `FAILPOINTS`, and lists them for `raftsman failpoints`.
 
 use std::io::{self, Write};
 use std::process;
@@ -10,7 +10,7 @@ use super::failure::Outcome;
 use super::output::say;
 use crate::failpoint::PLACES;
 
-/// Reads the environment; from here on a panic is the end of the process, on whichever task it is.
+/// Enables failpoints from the environment. From then on, a panic in any task aborts the process.
 pub(super) fn arm() -> FailScenario<'static> {
     std::panic::set_hook(Box::new(|panic| {
         say(format!("PANIC {panic}"));

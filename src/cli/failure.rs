@@ -1,4 +1,4 @@
-//! How a command fails: what is told on stderr, and the exit code that scripts see.
+//! Command failures: the message on stderr and the exit code for scripts.
 
 use std::fmt::Write as _;
 use std::io;
@@ -7,36 +7,36 @@ use crate::client::ClientError;
 use crate::domain::FieldError;
 use crate::wire::Reason;
 
-/// Ctrl-C, as shells count it.
+/// The conventional shell exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;
 
-/// Why a command did not do what was asked, named by its exit code.
+/// The reason why a command failed. Each variant's comment starts with its exit code.
 #[derive(Debug)]
 pub(super) enum Failure {
-    /// 1: it was tried and went wrong.
+    /// 1: the operation failed.
     Failed(anyhow::Error),
-    /// 2: the command line or a field is wrong.
+    /// 2: an argument or field is invalid.
     Usage(Vec<FieldError>),
-    /// By its reason: the cluster said no or could not be asked.
+    /// The cluster rejected the request or was unreachable. The error reason determines the exit code.
     Cluster(ClientError),
-    /// 3: it does not exist.
+    /// 3: the object does not exist.
     NotFound(String),
-    /// 4: what was begun goes on, though nobody waits for it any more. The text says how to wait on.
+    /// 4: the command stopped waiting, but the operation continues. The text explains how to resume waiting.
     GoesOn(String),
-    /// 6: it is not in the state that this needs.
+    /// 6: the object is not in the required state.
     Conflict(String),
-    /// 7: the job ended otherwise than with success. It was shown already.
+    /// 7: the job did not succeed. Its result has already been printed.
     Unsuccessful,
-    /// 8: something is wrong with the cluster. It was shown already.
+    /// 8: the cluster is unhealthy. The details have already been printed.
     #[cfg(feature = "server")]
     Unhealthy,
-    /// 9: no JobTracker answered, and the FailStore has it. It was shown already.
+    /// 9: no JobTracker responded, so the job was saved in the FailStore. This has already been printed.
     SavedLocally,
     /// 130: Ctrl-C.
     Interrupted,
 }
 
-/// What a command returns.
+/// The result of running a command.
 pub(super) type Outcome = Result<(), Failure>;
 
 impl Failure {
@@ -44,7 +44,7 @@ impl Failure {
         Failure::Usage(vec![FieldError::new(field, problem)])
     }
 
-    /// Whoever read our output has gone away, which is no error of ours.
+    /// Returns whether the reader of stdout closed the pipe, which does not count as a failure.
     pub(super) fn is_broken_pipe(&self) -> bool {
         let Failure::Failed(error) = self else { return false };
         let broken = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
@@ -67,11 +67,12 @@ impl Failure {
         }
     }
 
-    /// What stderr shows: what is wrong, with its reason and fields, and what to do; empty if nothing is to be said.
+    /// Returns the text for stderr: the error, its reason, the invalid fields and the fix. It is empty if the
+    /// failure has already been reported.
     pub(super) fn message(&self) -> String {
         match self {
             Failure::Failed(error) => format!("error: {}\n", with_causes(error)),
-            Failure::Usage(wrong) => fields("error: the command is wrong", wrong),
+            Failure::Usage(wrong) => fields("error: invalid arguments", wrong),
             Failure::Cluster(error) => cluster(error),
             Failure::NotFound(text) | Failure::GoesOn(text) | Failure::Conflict(text) => {
                 format!("error: {text}\n")
@@ -86,18 +87,18 @@ impl Failure {
 fn fields(title: &str, wrong: &[FieldError]) -> String {
     let mut text = format!("{title}\n");
     for violation in wrong {
-        writeln!(text, "  {violation}").expect("a String takes everything");
+        writeln!(text, "  {violation}").expect("writing to a String cannot fail");
     }
     text
 }
 
 fn cluster(error: &ClientError) -> String {
     let (title, fault) = match error {
-        ClientError::Refused(fault) => ("refused", fault),
-        ClientError::NotDone(fault) => ("nothing was done", fault),
-        ClientError::Unknown(fault) => ("it is not known whether it was done", fault),
+        ClientError::Refused(fault) => ("request rejected", fault),
+        ClientError::NotDone(fault) => ("request not applied", fault),
+        ClientError::Unknown(fault) => ("request outcome unknown", fault),
         ClientError::Wrong(wrong) => {
-            return fields("error: the command is wrong", std::slice::from_ref(wrong));
+            return fields("error: invalid arguments", std::slice::from_ref(wrong));
         }
         ClientError::FailStore(_) | ClientError::Unsuccessful { .. } | ClientError::Undecodable { .. } => {
             return format!("error: {error}\n");
@@ -107,7 +108,7 @@ fn cluster(error: &ClientError) -> String {
         true => format!("error: {title}: {} [{}]\n", fault.message, fault.reason),
         false => fields(&format!("error: {title} [{}]", fault.reason), &fault.violations),
     };
-    writeln!(text, "  {}", fault.reason.fix()).expect("a String takes everything");
+    writeln!(text, "  {}", fault.reason.fix()).expect("writing to a String cannot fail");
     text
 }
 
@@ -117,7 +118,7 @@ impl From<ClientError> for Failure {
     }
 }
 
-/// Each cause once: many errors have theirs in their own text.
+/// Formats an error chain without repeating a cause that the previous error already includes in its message.
 fn with_causes(error: &anyhow::Error) -> String {
     let causes = error.chain().map(ToString::to_string);
     let told =
@@ -175,7 +176,7 @@ mod tests {
             (of(Reason::NoJobTracker), 4),
             (of(Reason::NoLeader), 4),
             (of(Reason::DeadlineExceeded), 4),
-            (Failure::GoesOn("job 42.0 goes on".into()), 4),
+            (Failure::GoesOn("job 42.0 is still running".into()), 4),
             (of(Reason::JobExists), 6),
             (Failure::Conflict("it has ended".into()), 6),
             (Failure::Unsuccessful, 7),
@@ -206,13 +207,13 @@ mod tests {
             + &Failure::from(ClientError::Unknown(unknown)).message()
             + &Failure::usage("--count", "is given without --every").message();
         expect_test::expect![[r#"
-            error: refused [INVALID_ARGUMENT]
+            error: request rejected [INVALID_ARGUMENT]
               cron.expression: has 3 fields; give 5 to 7
               cron.time_zone: is "Mars"; give an IANA zone
               Correct the named fields and call again.
-            error: it is not known whether it was done: the leader changed [OUTCOME_UNKNOWN]
+            error: request outcome unknown: the leader changed [OUTCOME_UNKNOWN]
               Call again with the same sequence or request id: it is done once.
-            error: the command is wrong
+            error: invalid arguments
               --count: is given without --every
         "#]]
         .assert_eq(&text);

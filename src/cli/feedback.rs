@@ -1,4 +1,5 @@
-//! `raftsman feedback`: what JobClients shall hear, and hearing it.
+//! `raftsman feedback`: lists, receives, retries and drops feedback, the run results that are delivered to
+//! JobClients.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -18,12 +19,12 @@ use crate::tasktracker::shutdown_signal;
 use crate::wire::pb;
 use pb::feedback_selection::Which;
 
-/// The largest page that the cluster gives.
+/// The maximum page size that the cluster allows.
 const PAGE: i32 = 1_000;
-/// Runs that one call may name.
+/// The maximum number of runs in one request.
 const SELECTED_MAX: usize = 1_000;
 
-/// See and move what JobClients shall hear: how the runs of their jobs ended
+/// Manage feedback: run results that are delivered to JobClients
 #[derive(Debug, clap::Args)]
 pub(super) struct FeedbackCommand {
     #[command(subcommand)]
@@ -32,48 +33,51 @@ pub(super) struct FeedbackCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// List the groups of JobClients with their counters; anything but 0 under DROPPED or EXPIRED wants a look
+    /// List JobClient groups with their feedback counters
+    ///
+    /// A nonzero DROPPED or EXPIRED count means that feedback was lost and needs investigation.
     ///
     /// Example:
     ///   raftsman feedback groups
     #[command(verbatim_doc_comment)]
     Groups,
-    /// List what a group has not heard yet, and its dead letters
+    /// List a group's unacknowledged feedback and dead letters
     ///
     /// Examples:
     ///   raftsman feedback list shop
     ///   raftsman feedback list shop --state dead -o json
     #[command(visible_alias = "ls", verbatim_doc_comment)]
     List {
-        /// The group of JobClients
+        /// Node group of the JobClients
         group: String,
-        /// Only this state
+        /// Only feedback in this state
         #[arg(long, value_enum, ignore_case = true)]
         state: Option<State>,
     },
-    /// Listen for a group: print one JSON object a line, and acknowledge what was printed
+    /// Receive a group's feedback and print one JSON object per line
     ///
-    /// What this hears no other JobClient of the group hears. It ends at a signal, or after --count.
+    /// Printed feedback is acknowledged, so no other JobClient in the group receives it. The
+    /// command runs until it is interrupted or reaches --count.
     ///
     /// Examples:
     ///   raftsman feedback listen shop
     ///   raftsman feedback listen shop --count 1
     #[command(verbatim_doc_comment)]
     Listen {
-        /// The group of JobClients
+        /// Node group of the JobClients
         group: String,
-        /// End after so many
+        /// Exit after receiving this many items
         #[arg(long, value_name = "COUNT")]
         count: Option<u64>,
     },
-    /// Have feedback told now, with all its tries again
+    /// Redeliver feedback now and reset its delivery attempts
     ///
     /// Examples:
     ///   raftsman feedback retry shop 42.0/0 42.1/0
     ///   raftsman feedback retry shop --dead
     #[command(verbatim_doc_comment)]
     Retry(Selection),
-    /// Give feedback up: nobody will hear it, and it is counted as discarded
+    /// Discard feedback without delivering it; it is counted as discarded
     ///
     /// Examples:
     ///   raftsman feedback drop shop 42.0/0
@@ -84,23 +88,23 @@ enum Verb {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum State {
-    /// Waits for a JobClient, or for its next try
+    /// Waiting for a JobClient or for the next delivery attempt
     Pending,
-    /// Its tries are used up: waits for an operator
+    /// Out of delivery attempts; an operator must retry or drop it
     Dead,
 }
 
 #[derive(Debug, clap::Args)]
 struct Selection {
-    /// The group of JobClients
+    /// Node group of the JobClients
     group: String,
-    /// Whose feedback, such as 42.0/0
+    /// Ids of the runs whose feedback to select, such as 42.0/0
     #[arg(value_name = "RUN", required_unless_present_any = ["dead", "pending"])]
     runs: Vec<String>,
-    /// All dead letters
+    /// Select all dead letters
     #[arg(long, conflicts_with_all = ["runs", "pending"])]
     dead: bool,
-    /// All that waits to be heard
+    /// Select all pending feedback
     #[arg(long, conflicts_with = "runs")]
     pending: bool,
     /// With --dead or --pending: list the selected feedback and change nothing
@@ -129,12 +133,12 @@ async fn groups(global: &Global) -> Outcome {
         column("GROUP"),
         column("PENDING"),
         column("DEAD"),
-        column("HEARD"),
+        column("ACKNOWLEDGED"),
         column("DROPPED"),
         column("EXPIRED"),
         wide("DISCARDED"),
         wide("FAILED"),
-        wide("MADE"),
+        wide("CREATED"),
     ];
     let client = global.connect.client().await?;
     let call = async |via, request| clients(via).list_feedback_groups(request).await;
@@ -167,7 +171,7 @@ const COLUMNS: [Column; 8] = [
     column("TASK_ID"),
     column("STATE"),
     column("FEEDBACK"),
-    column("TRIES"),
+    column("ATTEMPTS"),
     column("SINCE"),
     wide("NODE_GROUP"),
     wide("HANDLER_ERROR"),
@@ -221,7 +225,7 @@ async fn listen(global: &Global, group: String, count: Option<u64>) -> Outcome {
         let outcome = print_line(&feedback, count, &ended, &last);
         std::future::ready(outcome)
     };
-    // One after the other, so that --count is exact.
+    // With --count, handle one item at a time so that the count is exact.
     let listen = client.listen(group, print).concurrency(if count.is_some() { 1 } else { 16 });
     let until = async {
         tokio::select! {
@@ -239,7 +243,7 @@ async fn interruptible_client(global: &Global) -> Result<JobClient, Failure> {
     }
 }
 
-/// What could not be printed was not heard.
+/// Prints one item. An error leaves the item unacknowledged, so that it is delivered again.
 fn print_line(
     feedback: &Feedback,
     count: Option<u64>,
@@ -247,7 +251,7 @@ fn print_line(
     done: &Notify,
 ) -> Result<(), io::Error> {
     if count.is_some_and(|count| ended.load(Ordering::Relaxed) >= count) {
-        return Err(io::Error::other("enough was heard"));
+        return Err(io::Error::other("the listener reached its --count limit"));
     }
     let line = serde_json::to_string(&json::shown(feedback.message()))? + "\n";
     let mut out = io::stdout().lock();
@@ -280,7 +284,7 @@ impl Selection {
 
     fn read(self) -> Result<(String, Option<pb::FeedbackSelection>), Failure> {
         if self.runs.len() > SELECTED_MAX {
-            return Err(Failure::usage("RUN", format!("has {} runs; at most 1,000", self.runs.len())));
+            return Err(Failure::usage("RUN", format!("has {} runs; the maximum is 1,000", self.runs.len())));
         }
         let which = match (self.dead, self.pending) {
             (true, _) => Which::Dead(pb::AllDead {}),

@@ -1,4 +1,4 @@
-//! The `--fencing-floor` flag of the commands that begin a new cluster from old data.
+//! The `--fencing-floor` flag of the commands that start a new cluster from old data.
 
 use crate::domain::{Position, Timestamp};
 use crate::jobtracker::backup::IdFloor;

@@ -1,4 +1,4 @@
-//! What a JobTracker says beside gRPC, such as `/metrics`, over the same connection.
+//! Sends plain HTTP requests, such as `GET /metrics`, over a JobTracker's gRPC channel.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -11,10 +11,10 @@ use tonic::codegen::http::Request;
 
 use crate::link::Line;
 
-/// No answer that is wanted here is longer.
+/// The maximum response size. No expected response is larger.
 const BYTES_MAX: usize = 64 << 20;
 
-/// What a GET of `path` answers, refused or not.
+/// Returns the response body of `GET path`, regardless of the status code.
 pub(super) async fn get(line: &mut Line, path: &str) -> anyhow::Result<Vec<u8>> {
     poll_fn(|context| line.poll_ready(context)).await?;
     let answer = line.call(Request::get(path).body(Body::empty())?).await?;
@@ -24,7 +24,7 @@ pub(super) async fn get(line: &mut Line, path: &str) -> anyhow::Result<Vec<u8>> 
             bytes.extend_from_slice(&data);
         }
         if bytes.len() > BYTES_MAX {
-            return Err(anyhow!("the answer to {path} has no end"));
+            return Err(anyhow!("the response to {path} is larger than {BYTES_MAX} bytes"));
         }
     }
     Ok(bytes)

@@ -1,7 +1,8 @@
-//! The first process of a container has to bury those that lost their parent. As such, this binary starts itself once more for the
-//! work, and does nothing else but that, and to pass signals on.
+//! A minimal init process for containers. PID 1 must reap orphaned processes, so when this binary is PID 1,
+//! it starts itself again as a child to do the work. It then only reaps processes and forwards signals.
 //!
-//! Not in the process that works: there, each child has somebody who waits for it, and may not be taken away.
+//! The working process cannot reap orphans itself: it would take exit statuses that its own tasks are waiting
+//! for.
 
 use std::io::{self, IsTerminal as _};
 use std::os::unix::process::CommandExt as _;
@@ -12,7 +13,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Looks after the others if this is the first process; else there is nothing to do.
+/// Runs as init and returns the child's exit code if this process is PID 1. Otherwise returns `None`.
 pub(super) fn look_after_the_others() -> Option<ExitCode> {
     if getpid() != Pid::INIT {
         return None;
@@ -21,7 +22,7 @@ pub(super) fn look_after_the_others() -> Option<ExitCode> {
     match runtime.and_then(|runtime| runtime.block_on(until_the_work_ends())) {
         Ok(code) => Some(ExitCode::from(code)),
         Err(error) => {
-            eprintln!("error: the first process cannot start another one: {error}");
+            eprintln!("error: the init process (PID 1) cannot start its child: {error}");
             Some(ExitCode::FAILURE)
         }
     }
@@ -38,7 +39,8 @@ async fn until_the_work_ends() -> io::Result<u8> {
         (SignalKind::user_defined1(), Signal::USR1),
         (SignalKind::user_defined2(), Signal::USR2),
     ] {
-        // What is typed at a terminal reaches all processes by itself, and the second Ctrl-C means more than the first.
+        // A terminal already sends these signals to the child. Forwarding them would look like a second
+        // Ctrl-C, which forces an immediate exit.
         let is_typed = io::stdin().is_terminal() && [Signal::INT, Signal::QUIT].contains(&sent);
         passed_on.push((signal(kind)?, (!is_typed).then_some(sent)));
     }
@@ -60,14 +62,14 @@ async fn until_the_work_ends() -> io::Result<u8> {
                 }
             }
             (sent, ..) = select_all(heard) => {
-                // If it is gone already, the next turn hears of that.
+                // If the child has already exited, the next iteration reaps it.
                 let _passed_on = sent.map(|sent| kill_process(work, sent));
             }
         }
     }
 }
 
-/// Takes away all that have ended; the exit code of `work` if it is among them, as shells tell it.
+/// Reaps all exited processes. If `child` is one of them, returns its exit code as a shell would report it.
 fn bury(work: Pid) -> io::Result<Option<u8>> {
     let mut code = None;
     loop {

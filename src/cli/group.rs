@@ -1,4 +1,4 @@
-//! `raftsman group`: node groups, what is in their queues, and who works on them.
+//! `raftsman group`: lists and deletes node groups. Pausing and resuming are in `hold`.
 
 use clap::Subcommand;
 
@@ -11,7 +11,7 @@ use crate::client::JobClient;
 use crate::domain::nearest_name;
 use crate::wire::pb;
 
-/// See, pause, resume and delete node groups
+/// List, pause, resume and delete node groups
 #[derive(Debug, clap::Args)]
 pub(super) struct GroupCommand {
     #[command(subcommand)]
@@ -20,26 +20,26 @@ pub(super) struct GroupCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// List node groups with their TaskTrackers and what is in their queues
+    /// List node groups with their TaskTracker counts and queue sizes
     ///
     /// Examples:
     ///   raftsman group list
     ///   raftsman group list -g trade -o wide
     #[command(visible_alias = "ls", verbatim_doc_comment)]
     List {
-        /// Only this one
+        /// Only this node group
         #[arg(short = 'g', long, value_name = "GROUP")]
         node_group: Option<String>,
     },
     Pause(hold::Pause),
     Resume(hold::Resume),
-    /// Forget a node group; refused while it has live jobs, kept runs or online TaskTrackers
+    /// Delete a node group that has no active jobs, retained runs or online TaskTrackers
     ///
     /// Example:
     ///   raftsman group delete old-orders
     #[command(visible_alias = "rm", verbatim_doc_comment)]
     Delete {
-        /// Its name
+        /// Node group to delete
         #[arg(value_name = "GROUP")]
         node_group: String,
     },
@@ -87,7 +87,7 @@ impl GroupCommand {
                 let request = pb::DeleteNodeGroupRequest { name: node_group.clone(), idempotency: named() };
                 let call = async |via, request| nodes(via).delete_node_group(request).await;
                 client.call(request, call).await?;
-                say(format_args!("node group {node_group} is deleted"));
+                say(format_args!("deleted node group {node_group}"));
                 Ok(())
             }
         }

@@ -1,7 +1,7 @@
-//! `raftsman help`: the reference that an installed binary has with it, and its man pages.
+//! `raftsman help`: shows the manual pages that are embedded in the binary, and writes man pages.
 //!
-//! The pages are those of `docs/` as they were when it was built, so they fit the binary. A word is looked up as a page, as a
-//! reason of an error, and as a command, in this order. Not here: what the pages say.
+//! The pages are included from `docs/` at build time, so they always match the binary. A topic is looked up
+//! as a page, then as an error reason, then as a command.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use clap::Command;
 use super::failure::{Failure, Outcome};
 use crate::wire::Reason;
 
-/// A page of the reference.
+/// An embedded page of the manual.
 struct Page {
     name: &'static str,
     about: &'static str,
@@ -25,27 +25,27 @@ macro_rules! pages {
 }
 
 const PAGES: &[Page] = pages! {
-    "alarms" "operations/alarms" "the rules, what to do about each, and how to be told"
-    "configuration" "reference/configuration" "each setting of a JobTracker, and the limits of the cluster"
+    "alarms" "operations/alarms" "alarm rules, how to respond to them, and notifications"
+    "configuration" "reference/configuration" "JobTracker settings and cluster limits"
     "cron" "guides/cron" "expressions, time zones and daylight saving"
-    "errors" "reference/errors" "each reason of an error, what it means and what to do"
-    "feedback" "guides/feedback" "how JobClients hear of the end of their jobs"
-    "guarantees" "reference/guarantees" "what is promised, under which faults, and what is not"
-    "jobs" "guides/jobs" "submit, wait for, stop and repeat jobs; missed runs; exit codes"
-    "log-export" "operations/log-export" "the shapes of what `raftsman log export` prints"
-    "metrics" "reference/metrics" "each metric and series"
-    "migrating-from-lts" "guides/migrating-from-lts" "how to move, with the SELECTs for `raftsman import lts`"
-    "migrating-from-others" "guides/migrating-from-others" "what becomes of the jobs of XXL-JOB and Dkron"
-    "monitoring" "operations/monitoring" "Prometheus, what to do about each of its alerts, Grafana, logs"
-    "operations" "operations/cluster" "start, watch, change, upgrade and repair a cluster"
-    "performance" "reference/performance" "figures, and the limits to plan with"
-    "security" "operations/security" "turn on TLS and tokens, and who may do what"
-    "tasktracker" "guides/tasktracker" "what scripts and HTTP services receive, and how they fence"
+    "errors" "reference/errors" "error reasons, their meanings and fixes"
+    "feedback" "guides/feedback" "delivering run results to JobClients"
+    "guarantees" "reference/guarantees" "delivery and durability guarantees, and their limits"
+    "jobs" "guides/jobs" "submitting, scheduling and stopping jobs; missed runs; exit codes"
+    "log-export" "operations/log-export" "the output format of `raftsman log export`"
+    "metrics" "reference/metrics" "metrics and time series"
+    "migrating-from-lts" "guides/migrating-from-lts" "migrating from LTS, with the export queries for `raftsman import lts`"
+    "migrating-from-others" "guides/migrating-from-others" "importing jobs from XXL-JOB and Dkron"
+    "monitoring" "operations/monitoring" "Prometheus, alert runbooks, Grafana and logs"
+    "operations" "operations/cluster" "starting, monitoring, resizing, upgrading and repairing a cluster"
+    "performance" "reference/performance" "benchmarks and capacity planning"
+    "security" "operations/security" "TLS, API tokens and roles"
+    "tasktracker" "guides/tasktracker" "running jobs as scripts or HTTP requests; fencing tokens"
 };
 
-/// Show a page of the reference, what an error means, or the help of a command
+/// Show help for a command, a manual page or an error reason
 ///
-/// Without a word it lists the commands and the pages.
+/// Without a topic, lists the commands and the manual pages.
 ///
 /// Examples:
 ///   raftsman help operations
@@ -55,10 +55,10 @@ const PAGES: &[Page] = pages! {
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Help {
-    /// A page, a reason such as NO_LEADER, or a command
-    #[arg(value_name = "WORD")]
+    /// Manual page, error reason (such as NO_LEADER) or command
+    #[arg(value_name = "TOPIC")]
     words: Vec<String>,
-    /// Write the man pages of all commands into this directory
+    /// Write man pages for all commands to this directory
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "words")]
     man: Option<PathBuf>,
 }
@@ -72,10 +72,10 @@ impl Help {
             return Ok(write_man_pages(&command, &directory)?);
         }
         if let Some(text) = told(&self.words) {
-            // Where a page comes from is of use in a checkout only.
+            // The comment that names a generated page's source is only useful in a checkout.
             let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("<!-- made from")).collect();
             writeln!(io::stdout(), "{}", lines.join("\n").trim_end())?;
-            // A page does not hide the command of its name.
+            // If a command has the same name as the page, print its help too.
             if find(&mut command, &self.words).is_none() {
                 return Ok(());
             }
@@ -83,8 +83,8 @@ impl Help {
         }
         let Some(found) = find(&mut command, &self.words) else {
             let problem =
-                format!("{:?} is no page, no reason and no command; {}", self.words.join(" "), pages());
-            return Err(Failure::usage("WORD", problem));
+                format!("{:?} is not a manual page, error reason or command; {}", self.words.join(" "), pages());
+            return Err(Failure::usage("TOPIC", problem));
         };
         found.print_long_help()?;
         if self.words.is_empty() {
@@ -99,10 +99,10 @@ impl Help {
 
 fn pages() -> String {
     let names: Vec<&str> = PAGES.iter().map(|page| page.name).collect();
-    format!("the pages are {}", names.join(", "))
+    format!("available pages: {}", names.join(", "))
 }
 
-/// The page of this name, or what the page of errors says about a reason.
+/// Returns the page with this name, or the section of the errors page for this reason.
 fn told(words: &[String]) -> Option<&'static str> {
     let [word] = words else { return None };
     let page = |name: &str| PAGES.iter().find(|page| page.name == name).map(|page| page.text);
@@ -118,7 +118,7 @@ fn find<'a>(command: &'a mut Command, words: &[String]) -> Option<&'a mut Comman
     words.iter().try_fold(command, |above, word| above.find_subcommand_mut(word))
 }
 
-/// One for each command, as `git` has them: `raftsman-job-submit.1`.
+/// Writes one man page per command, named like those of `git`: `raftsman-job-submit.1`.
 fn write_man_pages(command: &Command, directory: &Path) -> io::Result<()> {
     for inner in command.get_subcommands().filter(|inner| !inner.is_hide_set()) {
         write_man_pages(inner, directory)?;

@@ -1,4 +1,4 @@
-//! What operators hold back: `group pause|resume`, `tasktracker drain|undrain|slots`.
+//! Commands that limit dispatch: `group pause|resume` and `tasktracker drain|undrain|concurrency`.
 
 use std::time::Duration;
 
@@ -11,65 +11,65 @@ use super::output::{Row, Shape, column, say};
 use crate::client::JobClient;
 use crate::wire::pb;
 
-/// How often `--wait` looks.
+/// The polling interval of `--wait`.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// Stop dispatching the jobs of a node group until it is resumed
+/// Stop dispatching a node group's jobs until the group is resumed
 ///
-/// What is ready gathers, what is due ripens (a pause is no misfire, but start deadlines count),
-/// what executes goes on. It holds through failovers and restarts. A group that nobody has heard of
-/// yet may be paused too, with a warning.
+/// Running jobs continue. Runs that become due stay queued until the group is resumed. They do
+/// not count as misfires, but --start-deadline still applies. The pause survives failovers and
+/// restarts. Pausing a group that does not exist yet succeeds with a warning.
 ///
 /// Example:
 ///   raftsman group pause trade --reason 'exchange is down'
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Pause {
-    /// The node group
+    /// Node group to pause
     #[arg(value_name = "GROUP")]
     group: String,
-    /// Why; shown wherever a job says why it waits
+    /// Reason for the pause, shown with every job that is waiting because of it
     #[arg(long, default_value = "")]
     reason: String,
 }
 
-/// Dispatch the jobs of a paused node group again
+/// Resume dispatching a paused node group's jobs
 ///
 /// Example:
 ///   raftsman group resume trade
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Resume {
-    /// The node group
+    /// Node group to resume
     #[arg(value_name = "GROUP")]
     group: String,
 }
 
-/// Give a TaskTracker nothing new until it is undrained
+/// Stop dispatching new jobs to a TaskTracker until it is undrained
 ///
-/// What it executes goes on. It holds through its reconnects and restarts, and may be set while it
-/// is offline.
+/// Running jobs continue. The drain survives reconnects and restarts, and can be set while the
+/// TaskTracker is offline.
 ///
 /// Examples:
 ///   raftsman tasktracker drain w1 --reason 'new disk' --wait
-///   raftsman tasktracker drain w1 -g trade --and-leave --wait
+///   raftsman tasktracker drain w1 -g trade --exit --wait
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Drain {
     #[command(flatten)]
     who: Who,
-    /// Why; shown beside the TaskTracker
+    /// Reason for the drain, shown with the TaskTracker
     #[arg(long, default_value = "")]
     reason: String,
-    /// Its process shall also end when nothing executes; what starts it again finds it drained
-    #[arg(long)]
+    /// Make the TaskTracker process exit once it is idle; it stays drained after a restart
+    #[arg(long = "exit", alias = "and-leave")]
     and_leave: bool,
-    /// Wait until nothing executes on it, or with --and-leave until it is offline
+    /// Wait until the TaskTracker is idle or, with --exit, offline
     #[arg(long)]
     wait: bool,
 }
 
-/// Give a drained TaskTracker work again
+/// Resume dispatching jobs to a drained TaskTracker
 ///
 /// Example:
 ///   raftsman tasktracker undrain w1
@@ -80,34 +80,34 @@ pub(super) struct Undrain {
     who: Who,
 }
 
-/// Set how many executions a TaskTracker runs at a time
+/// Set how many jobs a TaskTracker runs at once
 ///
-/// A smaller number interrupts nothing: it takes effect as executions end. It holds through the
-/// TaskTracker's reconnects and restarts until it is reset.
+/// Lowering the value does not interrupt running jobs; it takes effect as they finish. The
+/// value survives reconnects and restarts until you reset it.
 ///
 /// Examples:
-///   raftsman tasktracker slots w1 16
-///   raftsman tasktracker slots w1 --reset
+///   raftsman tasktracker concurrency w1 16
+///   raftsman tasktracker concurrency w1 --reset
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Slots {
     #[command(flatten)]
     who: Who,
-    /// How many, 1 to 4096
+    /// Maximum number of concurrent executions, from 1 to 4096
     #[arg(value_name = "COUNT", required_unless_present = "reset", conflicts_with = "reset")]
     slots: Option<u32>,
-    /// Leave it to the TaskTracker again
+    /// Return to the TaskTracker's own concurrency setting
     #[arg(long)]
     reset: bool,
 }
 
-/// Which TaskTracker.
+/// The TaskTracker that a command applies to.
 #[derive(Clone, Debug, clap::Args)]
 struct Who {
-    /// The TaskTracker's identity; see `raftsman tasktracker list`
+    /// Identity of the TaskTracker; see `raftsman tasktracker list`
     #[arg(value_name = "IDENTITY")]
     identity: String,
-    /// Its node group, if more than one has a TaskTracker of this identity
+    /// Node group of the TaskTracker; required if several groups use the same identity
     #[arg(
         short = 'g',
         long = "node-group",
@@ -118,7 +118,7 @@ struct Who {
     node_group: String,
 }
 
-/// Who asks, as far as this machine knows.
+/// Returns `user@host` for the caller, leaving out any part that is unknown.
 fn by() -> String {
     let user = std::env::var("USER").unwrap_or_default();
     let host = hostname::get().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
@@ -195,7 +195,7 @@ impl Drain {
     }
 }
 
-/// Looks until nothing executes on the TaskTracker, or it is offline.
+/// Polls until the TaskTracker is offline or, unless it is going to exit, idle.
 async fn until_idle(client: &JobClient, identity: &str, node_group: &str, leaves: bool) -> Outcome {
     let mut told = None;
     loop {
@@ -212,7 +212,7 @@ async fn until_idle(client: &JobClient, identity: &str, node_group: &str, leaves
             return Ok(());
         }
         if told.replace(node.executing) != Some(node.executing) {
-            say(format!("{} executions run on {identity}, waiting", node.executing));
+            say(format!("waiting for {} running executions on {identity}", node.executing));
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
@@ -244,7 +244,7 @@ impl Slots {
         let call = async |via, request| nodes(via).set_slots(request).await;
         let answer = client.call(request, call).await?;
         let outcome = if answer.changed { "SET" } else { "AS_BEFORE" };
-        say(format!("{identity} runs {} at a time", answer.slots));
+        say(format!("the concurrency of {identity} is {}", answer.slots));
         print(global, &answer, &identity, outcome, None)
     }
 }

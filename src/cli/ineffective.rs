@@ -4,7 +4,7 @@
 use super::arguments::Invocation;
 use super::span::TypedTime;
 
-/// The global flags that say how to reach a cluster.
+/// The global flags that configure the connection to a cluster.
 const CONNECTION: [&str; 5] = ["addr", "tls", "ca_file", "token_file", "patience"];
 
 /// Commands that never connect to a cluster as a client, with all their subcommands.
@@ -27,7 +27,7 @@ const LOCAL: [&str; 13] = [
 /// Commands whose output has only one format.
 const UNFORMATTED: [&str; 5] = ["completions", "dev", "help", "jobtracker", "tasktracker run"];
 
-/// One warning for each flag without effect.
+/// Returns one warning for each flag that has no effect.
 pub(super) fn flags(line: &Invocation<'_>) -> Vec<String> {
     let mut warnings = Warnings { line, found: Vec::new() };
     warnings.global();

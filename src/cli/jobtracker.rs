@@ -1,4 +1,4 @@
-//! `raftsman jobtracker`: one node, until it is told to stop.
+//! `raftsman jobtracker`: runs one JobTracker until it receives a shutdown signal.
 
 use std::path::{Path, PathBuf};
 
@@ -14,13 +14,14 @@ use crate::process::FileShares;
 use crate::rpc;
 use crate::tasktracker::shutdown_signal;
 
-/// Read if it is there and no other file is named.
+/// The configuration file that is read if it exists and `--config` is not given.
 const FILE_DEFAULT: &str = "/etc/raftsman/raftsman.toml";
 
 /// Run a JobTracker
 ///
-/// Start each node of a new cluster with the same --join, then run `raftsman cluster init` once.
-/// SIGTERM hands the leadership over and stops.
+/// To create a cluster, start every node with the same --join list, then run
+/// `raftsman cluster init` once. On SIGTERM, the JobTracker transfers leadership and shuts
+/// down.
 ///
 /// Examples:
 ///   raftsman jobtracker --config /etc/raftsman/raftsman.toml
@@ -32,61 +33,62 @@ pub(super) struct Run {
     settings: Settings,
 }
 
-/// The layers of the configuration that the command line names.
+/// The configuration file and the settings that are given on the command line.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(super) struct Settings {
-    /// The configuration file; else /etc/raftsman/raftsman.toml if it is there
+    /// Configuration file. Default: /etc/raftsman/raftsman.toml, if it exists
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// node.name: its name, for people
+    /// Human-readable name of this node (node.name)
     #[arg(long, value_name = "NAME")]
     node_name: Option<String>,
-    /// node.data_dir: where the log and the state live
+    /// Directory for the Raft log and the state (node.data_dir)
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<String>,
-    /// node.join: peer addresses of the first JobTrackers, the same list on each
+    /// Peer addresses of the initial JobTrackers; use the same list on every node (node.join)
     #[arg(long, value_name = "PEERS")]
     join: Option<String>,
-    /// node.advertise: how the other JobTrackers reach this one
+    /// Address at which other JobTrackers reach this node (node.advertise)
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
-    /// node.advertise_client: how clients and TaskTrackers reach this one
+    /// Address at which clients and TaskTrackers reach this node (node.advertise_client)
     #[arg(long, value_name = "HOST:PORT")]
     advertise_client: Option<String>,
-    /// listen.client: where it listens for clients
+    /// Address to listen on for clients (listen.client)
     #[arg(long, value_name = "IP:PORT")]
     listen_client: Option<String>,
-    /// listen.peer: where it listens for the other JobTrackers
+    /// Address to listen on for other JobTrackers (listen.peer)
     #[arg(long, value_name = "IP:PORT")]
     listen_peer: Option<String>,
-    /// listen.insecure: listen beyond loopback without TLS and authentication
+    /// Allow listening on non-loopback addresses without TLS and authentication (listen.insecure)
     #[arg(long)]
     insecure: bool,
-    /// telemetry.log_format: text for people, json for machines
+    /// Log format: text or json (telemetry.log_format)
     #[arg(long, value_name = "FORMAT")]
     log_format: Option<String>,
-    /// Any setting of `raftsman help configuration`; can be given many times
+    /// Override any setting in `raftsman help configuration`; repeatable
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = key_and_value)]
     set: Vec<(String, String)>,
 }
 
 fn key_and_value(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("give it as KEY=VALUE, such as raft.heartbeat=50ms")?;
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE, such as raft.heartbeat=50ms")?;
     Ok((key.into(), value.into()))
 }
 
 impl Settings {
-    /// The defaults, the file, the environment of this process, and these flags.
+    /// Loads the configuration from the defaults, the file, the environment and these flags, in increasing
+    /// precedence.
     ///
     /// # Errors
-    /// Everything that is wrong, at once.
+    /// Reports all invalid settings together.
     pub(super) fn load(self) -> anyhow::Result<Loaded> {
         let exists = |path: &&str| Path::new(path).exists();
         let file = self.config.clone().or_else(|| Some(FILE_DEFAULT).filter(exists).map(PathBuf::from));
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
-        load(&Layers { file, environment, flags: self.flags() }).context("the configuration is wrong")
+        load(&Layers { file, environment, flags: self.flags() }).context("invalid configuration")
     }
 
     fn flags(self) -> Vec<Flag> {
@@ -130,14 +132,15 @@ impl Run {
     }
 }
 
-/// As many files and connections as the system lets this process have; many start with 1,024 although they may have more.
+/// Raises the soft limit on open files to the hard limit. Many systems start processes with a soft limit of
+/// only 1,024.
 fn raise_open_files(connections_max: u64) {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
     if limit.current != limit.maximum {
         let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
         if let Err(error) = setrlimit(Resource::Nofile, raised) {
-            tracing::warn!(%error, "the limit of open files cannot be raised");
+            tracing::warn!(%error, "cannot raise the open file limit");
         }
     }
     let takes = FileShares::now().clients;
@@ -147,8 +150,8 @@ fn raise_open_files(connections_max: u64) {
             files,
             takes,
             connections_max,
-            "too few files may be open for listen.connections_max, so fewer connections are taken; raise the hard limit \
-             (LimitNOFILE) or lower the setting"
+            "the open file limit is too low for listen.connections_max, so fewer connections \
+             will be accepted; raise the hard limit (LimitNOFILE) or lower the setting"
         );
     }
 }
@@ -159,15 +162,17 @@ pub(super) fn host_name() -> String {
     if name.is_empty() { "jobtracker".into() } else { name }
 }
 
-/// A node and its client port.
+/// A running JobTracker and the task that serves its client port.
 pub(super) struct Running {
     pub(super) tracker: JobTracker,
     client_port: JoinHandle<Result<(), tonic::transport::Error>>,
 }
 
 impl Running {
+    /// Starts the JobTracker and serves its client port.
+    ///
     /// # Errors
-    /// If a port is taken or the data directory cannot be used.
+    /// Fails if a port is in use or the data directory is unusable.
     pub(super) async fn start(options: NodeOptions) -> Result<Running, Failure> {
         raise_open_files(options.connections.max as u64);
         let data_dir = options.data_dir.clone();
@@ -177,7 +182,7 @@ impl Running {
         Ok(Running { tracker, client_port })
     }
 
-    /// Runs until `shutdown` is ready, then stops; a second signal ends the process at once.
+    /// Runs until `shutdown` completes, then stops gracefully. A second signal ends the process immediately.
     pub(super) async fn until(mut self, shutdown: impl Future<Output = ()>) -> Outcome {
         tokio::select! {
             () = shutdown => {}
@@ -197,14 +202,14 @@ impl Running {
         }
     }
 
-    /// Hands the leadership over, finishes what is under way, closes the disk.
+    /// Transfers leadership, finishes in-flight requests and closes the storage.
     pub(super) async fn stop(&self) {
         tracing::info!(name = self.tracker.name(), "stopping");
         self.tracker.shutdown().await;
     }
 }
 
-/// A start that failed, with what to do about it.
+/// Converts a startup error into a failure with a hint on how to fix it.
 fn explained(error: NodeError, data_dir: &Path) -> Failure {
     let hint = match &error {
         NodeError::Listen { error, .. } if error.kind() == std::io::ErrorKind::AddrInUse => {
@@ -268,7 +273,7 @@ mod tests {
             listen_client: address.clone(),
             ..NodeOptions::on_loopback("n1", directory.path())
         };
-        let failure = Running::start(options).await.err().expect("the port is taken");
+        let failure = Running::start(options).await.err().expect("the port is in use");
         let message = failure.message();
         assert!(message.contains(&format!("cannot listen on {address}")), "{message}");
         assert!(message.contains("--listen-client"), "{message}");

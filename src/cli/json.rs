@@ -1,6 +1,8 @@
-//! What `-o json` prints: records of the protocol as the HTTP API has them, by `wire::json`. A new field needs nothing here.
+//! The JSON output of commands. Protocol messages are serialized by `wire::json`, as in the HTTP API, so a
+//! new field needs no change here.
 //!
-//! `released` has the whole difference: names and words that programs read before there was that API.
+//! `released` contains every difference from the HTTP API: the names and values that scripts relied on before
+//! that API existed.
 
 mod released;
 
@@ -16,7 +18,7 @@ use crate::domain::{Millis, Timestamp};
 use crate::wire::json::{Json, Object, PROTOCOL, write};
 use crate::wire::{pb, read_duration, read_timestamp};
 
-/// A message that commands print.
+/// A protocol message that commands print.
 pub(super) trait Record: Message {
     const NAME: &'static str;
 }
@@ -33,23 +35,23 @@ macro_rules! records {
 }
 
 records! {
-    // What there is.
+    // Resources.
     Alarm AlarmTarget AuditRecord ClusterNode GetCallerResponse Token Feedback FeedbackGroup GroupStats JobLogEntry JobTrackerAddress Limit Node NodeEvent NodeGroup NodeLogLevel
     ProcessInfo Run Series Silence SlowEntry StoredFeedback StoredJob
-    // What became of an act.
+    // Responses to operations.
     CancelResponse CreateTokenResponse RevokeTokenResponse DeleteResponse DigestResponse DismissRunResponse DrainTaskTrackerResponse DropFeedbackResponse FinishUpgradeResponse InitResponse
     PauseGroupResponse ResumeGroupResponse ResumeResponse RetryFeedbackResponse RetryResponse SetSlotsResponse
     SilenceAlarmResponse SuspendResponse TerminateResponse TestTargetResponse TriggerResponse
     UndrainTaskTrackerResponse UnsilenceAlarmResponse UpdateResponse WaitResponse
 }
 
-/// The members of an object, by name.
+/// A JSON object with its members sorted by name.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(transparent)]
 pub(super) struct Shown(BTreeMap<String, Json>);
 
 impl Shown {
-    /// Adds a member, or puts another value in its place.
+    /// Adds or replaces a member.
     pub(super) fn with(mut self, name: &str, value: impl Into<Json>) -> Shown {
         self.0.insert(name.into(), value.into());
         self
@@ -66,16 +68,16 @@ impl From<Shown> for Json {
     }
 }
 
-/// A record as it is printed.
+/// Converts a protocol message to the JSON object that commands print.
 pub(super) fn shown<Printed: Record>(record: &Printed) -> Shown {
     let descriptor = PROTOCOL.get_message_by_name(&format!("raftsman.v1.{}", Printed::NAME));
-    let descriptor = descriptor.expect("a test shows them all");
+    let descriptor = descriptor.expect("a test checks that every record has a descriptor");
     let message = DynamicMessage::decode(descriptor, record.encode_to_vec().as_slice());
-    let message = message.expect("it was just encoded");
+    let message = message.expect("the message was just encoded");
     as_released(&message, write(&message))
 }
 
-/// `2031-04-05T06:07:08.009Z`; empty when absent or out of bounds.
+/// Formats a time as `2031-04-05T06:07:08.009Z`, or as an empty string if it is absent or out of range.
 pub(super) fn time(at: Option<prost_types::Timestamp>) -> String {
     timestamp(at).map(|at| at.to_string()).unwrap_or_default()
 }
@@ -88,7 +90,8 @@ pub(super) fn millis(span: prost_types::Duration) -> Millis {
     read_duration(span).unwrap_or_default()
 }
 
-/// `JOB_STATE_SUCCEEDED` is `SUCCEEDED`; nothing for what is not given.
+/// Strips the prefix from a protobuf enum name: `JOB_STATE_SUCCEEDED` becomes `SUCCEEDED`. An unspecified
+/// value becomes an empty string.
 pub(super) fn word<'a>(name: &'a str, prefix: &str) -> &'a str {
     let word = name.strip_prefix(prefix).unwrap_or(name);
     if word == "UNSPECIFIED" { "" } else { word }
@@ -102,7 +105,7 @@ pub(super) fn run_state(state: pb::RunState) -> &'static str {
     word(state.as_str_name(), "RUN_STATE_")
 }
 
-/// `real_time`, as LTS's job types are written everywhere.
+/// Formats a job type in lower case, such as `real_time`, which is how LTS job types are written everywhere.
 pub(super) fn job_type(job_type: pb::JobType) -> String {
     word(job_type.as_str_name(), "JOB_TYPE_").to_lowercase()
 }
@@ -213,7 +216,7 @@ mod tests {
         .assert_eq(&serde_json::to_string_pretty(&shown(&stored)).unwrap());
     }
 
-    /// Something for each field; of a oneof the last one is there.
+    /// Builds a message with every field set. In a oneof, the last field wins.
     fn filled(of: &MessageDescriptor) -> DynamicMessage {
         let mut message = DynamicMessage::new(of.clone());
         of.fields().for_each(|field| message.set_field(&field, something(&field)));
@@ -225,7 +228,7 @@ mod tests {
             _ if field.is_map() => {
                 return Value::Map([(MapKey::String("x".into()), Value::String("y".into()))].into());
             }
-            // Otherwise than it is told where it is absent.
+            // Use a value that differs from the one printed when the field is absent.
             Kind::Bool => Value::Bool(!field.supports_presence()),
             Kind::Double => Value::F64(0.5),
             Kind::Int32 => Value::I32(7),
@@ -243,10 +246,10 @@ mod tests {
         if field.is_list() { Value::List(vec![one]) } else { one }
     }
 
-    /// For each field, and each field of a field: a message that has it, and one that differs in it alone.
+    /// Returns two messages for each field, including nested fields, that differ only in that field.
     fn pairs(of: &MessageDescriptor) -> Vec<(String, DynamicMessage, DynamicMessage)> {
         let mut pairs = Vec::new();
-        // Secrets never come out.
+        // Secrets are never printed.
         for field in of.fields().filter(|field| field.name() != "secret_params") {
             let with = |value: Value| {
                 let mut message = filled(of);

@@ -1,4 +1,4 @@
-//! The levels of lines in the job log, as they are said on the command line.
+//! The command-line form of job log levels.
 
 use clap::ValueEnum;
 

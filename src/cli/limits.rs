@@ -1,4 +1,4 @@
-//! `raftsman cluster limits`: what the whole cluster keeps, and for how long.
+//! `raftsman cluster limits`: shows and changes the cluster-wide limits, such as retention periods.
 
 use super::Global;
 use super::connect::{cluster, named};
@@ -8,12 +8,12 @@ use super::output::{Row, Shape, column, wide};
 use crate::domain::Millis;
 use crate::wire::pb;
 
-/// Sizes are written with these; without one a number counts bytes.
+/// The size suffixes. A number without a suffix is in bytes.
 const SIZE_UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
 #[derive(Debug, clap::Args)]
 pub(super) struct LimitsCommand {
-    /// A limit that changes for the whole cluster, such as finished_kept=3d; can be given many times
+    /// Change a limit for the whole cluster, such as finished_retention=3d; repeatable
     #[arg(long = "set", value_name = "NAME=VALUE")]
     changes: Vec<String>,
 }
@@ -60,19 +60,19 @@ fn show(unit: pb::LimitUnit, value: u64) -> String {
     }
 }
 
-/// `NAME=VALUE`, the value as its limit's unit wants it.
+/// Parses `NAME=VALUE`, reading the value in the unit of the named limit.
 fn parse(change: &str, limits: &[pb::Limit]) -> Result<pb::LimitChange, String> {
     let (name, value) = change
         .split_once('=')
-        .ok_or_else(|| format!("{change:?} is no NAME=VALUE such as finished_kept=3d"))?;
+        .ok_or_else(|| format!("expected NAME=VALUE, such as finished_retention=3d, but got {change:?}"))?;
     let unit =
         limits.iter().find(|limit| limit.name == name).map_or(pb::LimitUnit::Unspecified, pb::Limit::unit);
-    let count = || value.parse().map_err(|_| format!("{name} counts: {value:?} is no number"));
+    let count = || value.parse().map_err(|_| format!("{name} must be a whole number, but got {value:?}"));
     let value = match unit {
         pb::LimitUnit::Milliseconds => value.parse::<Millis>().map(Millis::get)?,
-        pb::LimitUnit::Bytes => bytes(value).ok_or_else(|| format!("{value:?} is no size such as 512KiB"))?,
+        pb::LimitUnit::Bytes => bytes(value).ok_or_else(|| format!("expected a size such as 512KiB, but got {value:?}"))?,
         pb::LimitUnit::Count => count()?,
-        // The cluster says which limits there are.
+        // The cluster rejects the unknown name and lists the valid ones.
         pb::LimitUnit::Unspecified => 0,
     };
     Ok(pb::LimitChange { name: name.into(), value })
@@ -108,7 +108,7 @@ mod tests {
         ] {
             let parsed = parse(change, &limits).expect(change);
             assert_eq!(parsed.value, value, "{change}");
-            let unit = limits.iter().find(|limit| limit.name == parsed.name).expect("it is one").unit();
+            let unit = limits.iter().find(|limit| limit.name == parsed.name).expect("the limit exists").unit();
             assert_eq!(show(unit, value), again);
         }
         for wrong in ["kept", "kept=3", "bytes=1MB", "runs=many", "runs=-1"] {

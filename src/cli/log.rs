@@ -1,4 +1,4 @@
-//! `raftsman log`: the replicated log as one JobTracker has applied it, as JSON lines.
+//! `raftsman log`: exports the Raft log entries that one JobTracker has applied, as JSON lines.
 
 use std::io::{self, Write};
 
@@ -13,7 +13,7 @@ use crate::client::ClientError;
 use crate::wire::pb;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 
-/// Look into the replicated log
+/// Inspect the replicated Raft log
 #[derive(Debug, clap::Args)]
 pub(super) struct LogCommand {
     #[command(subcommand)]
@@ -22,26 +22,26 @@ pub(super) struct LogCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Print the entries that a JobTracker has applied, one JSON object a line
+    /// Print the log entries that a JobTracker has applied, one JSON object per line
     ///
-    /// The JobTracker that is asked answers for itself. Entries that were applied before it was asked
-    /// come without replies and digest; those that were purged are left out.
-    /// `raftsman help log-export` has the shapes.
+    /// Reads from the JobTracker at --addr. Entries that were applied before the export started
+    /// have no replies or digest, and purged entries are omitted. See `raftsman help log-export`
+    /// for the format.
     ///
     /// Example:
     ///   raftsman log export --addr n2:5870 --from 1000 --follow
     #[command(verbatim_doc_comment)]
     Export {
-        /// The first entry
+        /// Index of the first entry to print
         #[arg(long, default_value_t, value_name = "INDEX")]
         from: u64,
-        /// Go on with each entry as it is applied
+        /// Keep printing entries as they are applied
         #[arg(long)]
         follow: bool,
     },
 }
 
-/// One line.
+/// One line of output, which describes one log entry.
 #[derive(serde::Serialize)]
 struct Line {
     index: u64,
@@ -112,7 +112,7 @@ mod tests {
         let record = pb::ExportLogResponse { index: 7, term: 2, at, digest, commands: vec![known, unknown] };
         let blank = pb::ExportLogResponse { index: 8, term: 3, ..pb::ExportLogResponse::default() };
         let lines: Vec<String> = [record, blank]
-            .map(|record| serde_json::to_string(&line(record).expect("it is JSON")).expect("it is JSON"))
+            .map(|record| serde_json::to_string(&line(record).expect("the record contains valid JSON")).expect("the line is serializable"))
             .into();
         expect_test::expect![[r#"
             {"index":7,"term":2,"at":"1970-01-01T00:00:01.000Z","digest":"00000000000000ff","commands":[{"command":{"tick":{}},"reply":{"done":{}}},{"command":{"tick":{}},"reply":null}]}

@@ -1,4 +1,4 @@
-//! `raftsman node log-level`: what JobTrackers log, and for a while something else.
+//! `raftsman node log-level`: shows or temporarily overrides the log filter of JobTrackers.
 
 use tonic::Status;
 
@@ -13,27 +13,27 @@ use crate::wire::{duration, pb};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct LogLevel {
-    /// What to log: off, error, warn, info, debug, trace, or levels for modules such as info,raftsman::raft=debug. Else
-    /// it is shown what is logged
+    /// Log filter: off, error, warn, info, debug, trace, or per-module levels such as
+    /// info,raftsman::raft=debug. Omit it to show the current filter
     #[arg(value_name = "FILTER", conflicts_with = "reset")]
     filter: Option<String>,
-    /// Only this JobTracker, by name or id; else all of them
+    /// Only this JobTracker, by name or id. Default: all JobTrackers
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
-    /// For how long, at most a day
-    #[arg(long = "for", value_name = "SPAN", default_value = "10m")]
+    /// How long the override lasts, at most one day
+    #[arg(long = "for", value_name = "DURATION", default_value = "10m")]
     span: Millis,
-    /// Log again what is configured
+    /// Restore the configured filter
     #[arg(long)]
     reset: bool,
 }
 
 const COLUMNS: [Column; 5] =
-    [column("NODE"), column("FILTER"), column("FOR"), column("CONFIGURED"), column("PROBLEM")];
+    [column("NODE"), column("FILTER"), column("EXPIRES_IN"), column("CONFIGURED"), column("ERROR")];
 
 impl LogLevel {
     pub(super) async fn run(self, global: &Global) -> Outcome {
-        // Also without a leader: that is when it is wanted.
+        // Connect directly, because this command is needed most when the cluster has no leader.
         let mut monitor = MonitorServiceClient::new(global.connect.straight().await?);
         let node = self.node.unwrap_or_default();
         let filter = if self.reset { Some(String::new()) } else { self.filter };
@@ -61,7 +61,7 @@ fn refused(status: Status) -> Failure {
 }
 
 fn row(node: &pb::NodeLogLevel) -> Row<json::Shown> {
-    // Nobody wants to know that it is 299.999s.
+    // Round up to whole seconds, to show 300s rather than 299.999s.
     let whole = |stays| Millis::from_secs(millis(stays).get().div_ceil(1000)).to_string();
     let stays = node.stays.map(whole).unwrap_or_default();
     let cells = [&node.node, &node.filter, &stays, &node.configured_filter, &node.problem];

@@ -1,6 +1,7 @@
-//! Where logs go and how they look: to stderr, so that stdout stays data, for people or as JSON.
+//! Sets up logging as text or JSON. Logs go to stderr, so that stdout carries only data.
 //!
-//! docs/operations/monitoring.md has the names in the JSON; programs read them, so they stay. What is logged is `process::LogFilter`'s.
+//! The JSON field names are documented in docs/operations/monitoring.md and must not change.
+//! `process::LogFilter` controls which events are logged.
 
 use std::io::{self, Write};
 
@@ -10,25 +11,26 @@ use tracing_subscriber::{EnvFilter, reload};
 use crate::domain::redact_tokens;
 use crate::process::LogFilter;
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(super) enum Style {
-    /// For people
+    /// Human-readable text
     #[default]
     Text,
-    /// For machines: one JSON object a line
+    /// One JSON object per line
     Json,
 }
 
-/// Starts logging, with a filter that can change; RAFTSMAN_LOG wins over `filter`.
+/// Starts logging with a filter that can be changed at run time. RAFTSMAN_LOG takes precedence over `filter`.
 ///
 /// # Errors
-/// If the filter cannot be read.
+/// Fails if the filter is invalid.
 pub(super) fn start(style: Style, filter: &str) -> anyhow::Result<()> {
     let configured = std::env::var("RAFTSMAN_LOG").unwrap_or_else(|_| filter.to_owned());
     let filter = EnvFilter::try_new(&configured).map_err(|error| {
         anyhow::anyhow!(
-            "the log filter {configured:?} cannot be read: {error}; give one such as info,raftsman=debug"
+            "invalid log filter {configured:?}: {error}; expected a filter such as \
+             info,raftsman=debug"
         )
     })?;
     let log = tracing_subscriber::fmt().with_writer(|| RedactedStderr).with_env_filter(filter);
@@ -44,7 +46,7 @@ pub(super) fn start(style: Style, filter: &str) -> anyhow::Result<()> {
             (log.try_init(), filter)
         }
     };
-    started.map_err(|error| anyhow::anyhow!("logging is started already: {error}"))?;
+    started.map_err(|error| anyhow::anyhow!("logging is already initialized: {error}"))?;
     filter.keep();
     Ok(())
 }
@@ -70,7 +72,7 @@ fn changeable<S: 'static>(
     LogFilter::new(configured, move |filter| handle.reload(filter).is_ok())
 }
 
-/// Colours only for a person at a terminal who did not say no.
+/// Returns whether to use colors: only if stderr is a terminal and `NO_COLOR` is not set.
 fn colours() -> bool {
     use std::io::IsTerminal as _;
     let refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());

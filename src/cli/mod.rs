@@ -1,7 +1,8 @@
-//! The command line: one file a noun; each parses, makes one call, and prints.
+//! The command-line interface, with one file per command. Each command parses its arguments, calls the
+//! cluster and prints the result.
 //!
-//! Data goes to stdout, everything else to stderr; the exit code tells scripts what happened (`failure`). Not here: what
-//! the calls do (`client`, `tasktracker`, `jobtracker`).
+//! Data goes to stdout and everything else to stderr. Exit codes are defined in `failure`. The operations
+//! themselves are implemented in `client`, `tasktracker` and `jobtracker`.
 
 mod advice;
 mod alarm;
@@ -81,23 +82,23 @@ use connect::Connect;
 use failure::{Failure, Outcome};
 use output::{Format, Output};
 
-/// How long tasks that still run may hold up the exit.
+/// How long running tasks may delay the exit.
 const TASKS_END_WITHIN: Duration = Duration::from_secs(5);
 
 const ABOUT_EXIT_CODES: &str = "Exit codes:
-  0    ok
+  0    success
   1    the operation failed
-  2    the command or a field is wrong
+  2    invalid arguments
   3    not found
-  4    unavailable: no connection, no leader, or no answer in time
-  5    unauthenticated or denied
-  6    conflict, or not in the state that this needs
-  7    the job ended unsuccessfully (job wait, job submit --wait)
+  4    unavailable: no connection, no leader, or timed out
+  5    unauthenticated or permission denied
+  6    conflict, or not in the required state
+  7    the job did not succeed (job wait, job submit --wait)
   8    the cluster is unhealthy
   9    saved in the FailStore, to be sent later (job submit --fail-store)
   130  interrupted";
 
-/// The whole command line; what it says of itself is the package's description.
+/// The top-level command. Its help summary is the package description.
 #[derive(Debug, Parser)]
 #[command(name = "raftsman", version, about, long_about = None, infer_subcommands = true, disable_help_subcommand = true)]
 #[command(after_long_help = ABOUT_EXIT_CODES)]
@@ -108,12 +109,12 @@ pub struct Cli {
     command: Command,
 }
 
-/// What every command takes.
+/// The flags that every command accepts.
 #[derive(Clone, Debug, clap::Args)]
 struct Global {
     #[command(flatten)]
     connect: Connect,
-    /// How to print
+    /// Output format
     #[arg(
         short,
         long,
@@ -125,7 +126,7 @@ struct Global {
         hide_env_values = true
     )]
     output: Format,
-    /// Leave out the line with the names of the columns
+    /// Omit the header row of tables
     #[arg(long, global = true)]
     no_headers: bool,
 }
@@ -167,17 +168,17 @@ enum Command {
     Audit(audit::AuditCommand),
     #[cfg(feature = "server")]
     Config(config::ConfigCommand),
-    /// List the places where this build can be made to fail, one JSON object a line
+    /// List the failpoints of this build, one JSON object per line
     #[cfg(feature = "failpoints")]
     #[command(hide = true)]
     Failpoints,
-    /// List the bugs that this build can have, one JSON object a line
+    /// List the planted bugs of this build, one JSON object per line
     #[cfg(feature = "planted-bugs")]
     #[command(hide = true)]
     PlantedBugs,
     Help(help::Help),
     Version(version::Version),
-    /// Print the completions of a shell
+    /// Print a shell completion script
     ///
     /// Example:
     ///   raftsman completions bash > /etc/bash_completion.d/raftsman
@@ -203,13 +204,13 @@ impl Global {
         Output { format: self.output, headers: !self.no_headers }
     }
 
-    /// A command as it is to be typed next, to reach the same cluster.
+    /// Formats a follow-up command to suggest, with `--addr` if it is needed to reach the same cluster.
     fn next(&self, words: impl std::fmt::Display) -> String {
         format!("raftsman {words}{}", self.connect.as_flag())
     }
 }
 
-/// Runs the command of this process and says how it ended.
+/// Runs the command in this process's arguments and returns its exit code.
 pub fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
     if let Some(code) = crate::tasktracker::keep_if_told() {
@@ -239,8 +240,8 @@ pub fn main() -> ExitCode {
         }
     };
     let outcome = runtime.block_on(run(cli));
-    // A JobTracker's databases are closed by the last task that lets go of them. That must be over before the process
-    // exits, since RocksDB's exit handlers take away what closing needs; then the process would abort.
+    // The last task that drops a JobTracker's databases closes them. This must finish before the process
+    // exits, because RocksDB's exit handlers destroy state that closing needs, and the process would abort.
     runtime.shutdown_timeout(TASKS_END_WITHIN);
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -254,7 +255,7 @@ fn report(failure: &Failure) -> ExitCode {
     ExitCode::from(failure.exit_code())
 }
 
-/// The definition of the command line, for what is made of it.
+/// Returns the clap definition of the command line, for generating documentation and for tests.
 #[doc(hidden)]
 pub fn command() -> clap::Command {
     Cli::command()
@@ -263,17 +264,17 @@ pub fn command() -> clap::Command {
 async fn run(cli: Cli) -> Outcome {
     let global = cli.global;
     match cli.command {
-        // These end by themselves at a signal.
+        // These commands handle signals themselves.
         #[cfg(feature = "server")]
         Command::Dev(dev) => dev.run().await,
         #[cfg(feature = "server")]
         Command::Jobtracker(jobtracker) => jobtracker.run().await,
         Command::Tasktracker(tasktracker) => tasktracker.run(&global).await,
-        // The others end at once.
+        // The other commands exit immediately on Ctrl-C.
         Command::Job(job) => interruptible(job.run(&global)).await,
         Command::Cron(cron) => cron.run(&global),
         Command::Node(node) => interruptible(node.run(&global)).await,
-        // `listen` ends by itself at a signal.
+        // `listen` handles signals itself.
         Command::Feedback(feedback) => feedback.run(&global).await,
         Command::Monitor(monitor) => interruptible(monitor.run(&global)).await,
         Command::Group(group) => interruptible(group.run(&global)).await,
@@ -306,7 +307,7 @@ async fn run(cli: Cli) -> Outcome {
 
 async fn interruptible(running: impl Future<Output = Outcome>) -> Outcome {
     tokio::select! {
-        // What has something to say about being interrupted comes first.
+        // Poll the command first, so that one with its own Ctrl-C handler can print its message.
         biased;
         outcome = running => outcome,
         _ = tokio::signal::ctrl_c() => Err(Failure::Interrupted),
@@ -335,13 +336,13 @@ mod tests {
             "raftsman job describe 42.0",
             "raftsman job kill 42.0/3",
             "raftsman worker list",
-            "raftsman worker drain w1 --and-leave --wait",
-            "raftsman tasktracker slots w1 --reset",
+            "raftsman worker drain w1 --exit --wait",
+            "raftsman tasktracker concurrency w1 --reset",
             "raftsman group pause trade --reason disk",
             "raftsman job update 42.0 --priority 1 --timeout none",
             "raftsman nodes list -o json",
             "raftsman feedback drop shop --dead",
-            "raftsman node history -g trade --went --since 1h",
+            "raftsman node history -g trade --disconnected --since 1h",
             "raftsman groups ls",
             "raftsman job list --queue executing --tasktracker w1 --all",
             "raftsman job logs --type fixed-dead --failed --since 15m --newest",
@@ -357,7 +358,28 @@ mod tests {
         }
     }
 
-    /// Calls `look` with each flag that has a value, and the words of its verb.
+    #[test]
+    fn old_flag_and_subcommand_names_still_parse() {
+        let lines = [
+            "raftsman job list --patience 1s",
+            "raftsman job update 42.0 --priority 1 --revision 1",
+            "raftsman node history --came",
+            "raftsman node history --went",
+            "raftsman tasktracker slots w1 --reset",
+            "raftsman tasktracker drain w1 --and-leave",
+            "raftsman audit list --what cancel",
+            "raftsman monitor series --of tasktracker",
+            "raftsman alarm list --here",
+            "raftsman alarm targets --here",
+            "raftsman fail-store resend dir --all --maybe-done",
+            "raftsman cluster digest --at-least 1",
+        ];
+        for line in lines {
+            Cli::try_parse_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));
+        }
+    }
+
+    /// Calls `visit` for each flag that takes a value, with the path of its subcommand.
     fn each_flag(command: &clap::Command, path: &[String], look: &mut impl FnMut(&[String], &clap::Arg)) {
         for arg in
             command.get_arguments().filter(|arg| arg.get_long().is_some() && arg.get_action().takes_values())
@@ -369,9 +391,10 @@ mod tests {
         }
     }
 
-    /// Whether a verb refuses this value of a flag. That it wants more than the flag does not count.
+    /// Returns whether a subcommand rejects this value of a flag. Errors about other missing arguments do not
+    /// count.
     fn refuses(path: &[String], arg: &clap::Arg, value: &str) -> bool {
-        let flag = format!("--{}={value}", arg.get_long().expect("it is a flag"));
+        let flag = format!("--{}={value}", arg.get_long().expect("the argument has a long name"));
         let line = ["raftsman".to_owned()].into_iter().chain(path.iter().cloned()).chain([flag]);
         let refused = command().try_get_matches_from(line).err();
         let kinds = [clap::error::ErrorKind::InvalidValue, clap::error::ErrorKind::ValueValidation];
@@ -388,7 +411,8 @@ mod tests {
                 .filter(|value| !["true", "false"].contains(&value.get_name()))
             {
                 tried += 1;
-                // States, types and levels stand in tables as `FIXED_DEAD`, the types of jobs as `real_time`.
+                // Tables print states, line types and levels like `FIXED_DEAD`, and job types like
+                // `real_time`.
                 let snake = value.get_name().replace('-', "_");
                 for printed in [snake.to_uppercase(), snake] {
                     if refuses(path, arg, &printed) {
@@ -409,7 +433,7 @@ mod tests {
                 arg.get_value_names().and_then(<[_]>::first).map(ToString::to_string).unwrap_or_default();
             let values: &[&str] = match name.as_str() {
                 "TIME" => &["2031-04-05T06:07:08Z", "2031-04-05 06:07", "2031-04-05T06:07:08+08:00"],
-                name if name.starts_with("SPAN") => &["1h30m", "5 min", "90 s", "1w"],
+                name if name.starts_with("DURATION") => &["1h30m", "5 min", "90 s", "1w"],
                 _ => &[],
             };
             tried += values.len();
@@ -433,7 +457,7 @@ mod tests {
         }
         let mut found = Vec::new();
         silent(&Cli::command(), "", &mut found);
-        // The shell of `completions` is told by its possible values.
+        // The possible values of the `completions` argument document it.
         assert_eq!(found, [" raftsman completions shell"]);
     }
 

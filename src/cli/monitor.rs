@@ -1,4 +1,4 @@
-//! `raftsman monitor`: queues as they are, series by minute, and what was slow.
+//! `raftsman monitor`: shows current queue statistics, per-minute time series and the slowest log entries.
 
 use clap::{Subcommand, ValueEnum};
 
@@ -11,12 +11,12 @@ use super::span::instant;
 use crate::domain::{Millis, Timestamp};
 use crate::wire::{duration, pb, timestamp};
 
-/// The most steps that a line of the table draws.
+/// The maximum number of bars in a sparkline.
 const DRAWN_MAX: usize = 60;
-/// From nothing to the greatest of a series.
+/// The bars of a sparkline, from zero to the maximum of the series.
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// Watch queues, counters and processes
+/// Show queue statistics, time series and slow operations
 #[derive(Debug, clap::Args)]
 pub(super) struct MonitorCommand {
     #[command(subcommand)]
@@ -25,7 +25,7 @@ pub(super) struct MonitorCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Show every node group as it is now: queues, counters, quantiles of its last minute
+    /// Show each node group's queue sizes, counters and latency percentiles for the last minute
     ///
     /// Examples:
     ///   raftsman monitor show
@@ -36,38 +36,40 @@ enum Verb {
         #[arg(short = 'g', long, value_name = "GROUP")]
         node_group: Option<String>,
     },
-    /// Show series by minute: counts added up, queues and memory at their greatest, quantiles
+    /// Show per-minute time series
     ///
-    /// They are kept for 3 days and outlive every leader. `raftsman help metrics` has the names.
+    /// Counters are summed per step, queue sizes and memory show their maximum, and latencies are
+    /// percentiles. Series are retained for 3 days and survive leader changes. See
+    /// `raftsman help metrics` for their names.
     ///
     /// Examples:
     ///   raftsman monitor series -g trade
     ///   raftsman monitor series receiveJobNum pushJobNum --last 24h --step 10m -o json
-    ///   raftsman monitor series --of tasktracker --identity w1 --last 1h
+    ///   raftsman monitor series --scope tasktracker --identity w1 --last 1h
     #[command(verbatim_doc_comment)]
     Series(Series),
-    /// Show what was slowest of late, and what it waited for
+    /// Show the slowest recent log entries with a latency breakdown
     ///
-    /// What clients and TaskTrackers ask for goes through entries of a replicated log, and a job starts
-    /// when its entry is applied. The leader knows how many milliseconds each TOOK since it began to
-    /// lead, for an hour at most, and what these were spent on:
+    /// Requests from clients and TaskTrackers become entries in the replicated log, and a job
+    /// starts when its entry is applied. The leader records timings since its election, for up to
+    /// an hour. TOOK is the total in milliseconds, and these columns are its parts:
     ///
-    ///   QUEUE   entries before it were under way
-    ///   DISK    until the leader's log had it on disk
-    ///   PEERS   until a majority had it: the network, and the disks of the others
-    ///   ROOM    earlier changes were still being written to the tables on disk
-    ///   APPLY   until it was applied, and what had to be before it
-    ///   ANSWER  until answers and jobs were on their way
+    ///   QUEUE    waiting for earlier entries that were in flight
+    ///   DISK     writing the entry to the leader's disk
+    ///   PEERS    replicating it to a majority (network and follower disks)
+    ///   FLUSH    waiting for earlier changes to be flushed to the tables on disk
+    ///   APPLY    applying it, including the entries before it
+    ///   RESPOND  sending responses and dispatching jobs
     ///
     /// Examples:
     ///   raftsman monitor slow
     ///   raftsman monitor slow --last 10m -o json
     #[command(verbatim_doc_comment)]
     Slow {
-        /// How far back
-        #[arg(long, default_value = "1h", value_name = "SPAN")]
+        /// How far back to look
+        #[arg(long, default_value = "1h", value_name = "DURATION")]
         last: Millis,
-        /// So many at most
+        /// Maximum number of entries to show
         #[arg(long, default_value_t = 20, value_name = "N")]
         limit: usize,
     },
@@ -75,40 +77,47 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct Series {
-    /// Which; all of them unless told
+    /// Series to show. Default: all
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// What they are of
-    #[arg(long, value_enum, ignore_case = true, default_value_t)]
+    /// Kind of object that the series describe
+    #[arg(
+        long = "scope",
+        alias = "of",
+        value_enum,
+        ignore_case = true,
+        default_value_t,
+        value_name = "SCOPE"
+    )]
     of: Of,
-    /// Only of this node group
+    /// Only this node group
     #[arg(short = 'g', long, value_name = "GROUP")]
     node_group: Option<String>,
-    /// Only of this TaskTracker or JobTracker
+    /// Only this TaskTracker or JobTracker
     #[arg(long, value_name = "NAME")]
     identity: Option<String>,
-    /// How far back
-    #[arg(long, default_value = "3h", value_name = "SPAN", conflicts_with = "from")]
+    /// How far back to look
+    #[arg(long, default_value = "3h", value_name = "DURATION", conflicts_with = "from")]
     last: Millis,
-    /// From this time on, in place of --last
+    /// Start time, instead of --last
     #[arg(long, value_name = "TIME", value_parser = instant)]
     from: Option<Timestamp>,
-    /// Up to this time; now unless told
+    /// End time. Default: now
     #[arg(long, value_name = "TIME", value_parser = instant)]
     to: Option<Timestamp>,
-    /// How long a point is, in whole minutes
-    #[arg(long, default_value = "1m", value_name = "SPAN")]
+    /// Time covered by each point, in whole minutes
+    #[arg(long, default_value = "1m", value_name = "DURATION")]
     step: Millis,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum Of {
-    /// Node groups, as the leader counts
+    /// Node groups, as counted by the leader
     #[default]
     Group,
-    /// TaskTrackers, as they tell of themselves
+    /// TaskTrackers, as reported by themselves
     Tasktracker,
-    /// The processes of JobTrackers
+    /// JobTracker processes
     Jobtracker,
 }
 
@@ -121,7 +130,7 @@ const GROUP_COLUMNS: [Column; 12] = [
     column("RECEIVED"),
     column("PUSHED"),
     column("SUCCESS"),
-    column("FIXED"),
+    column("RECLAIMED"),
     column("DEAD"),
     column("WAIT_P50/P99"),
     column("RUN_P50/P99"),
@@ -138,9 +147,9 @@ const SLOW_COLUMNS: [Column; 10] = [
     column("QUEUE"),
     column("DISK"),
     column("PEERS"),
-    column("ROOM"),
+    column("FLUSH"),
     column("APPLY"),
-    column("ANSWER"),
+    column("RESPOND"),
 ];
 
 impl MonitorCommand {
@@ -200,7 +209,12 @@ async fn slow(last: Millis, limit: usize, global: &Global) -> Outcome {
 
 fn slow_row(entry: &pb::SlowEntry) -> Row<Shown> {
     let spans = [entry.took, entry.queue, entry.disk, entry.peers, entry.room, entry.apply, entry.answer];
-    let mut cells = vec![json::time(entry.time), entry.commands.to_string(), entry.longest.to_uppercase()];
+    let longest = match entry.longest.as_str() {
+        "room" => "FLUSH".to_owned(),
+        "answer" => "RESPOND".to_owned(),
+        phase => phase.to_uppercase(),
+    };
+    let mut cells = vec![json::time(entry.time), entry.commands.to_string(), longest];
     cells.extend(spans.map(|span| {
         let span = span.unwrap_or_default();
         format!("{:.1}", span.seconds as f64 * 1e3 + f64::from(span.nanos) / 1e6)
@@ -224,7 +238,8 @@ impl Series {
             Of::Tasktracker => pb::SeriesScope::Tasktracker,
             Of::Jobtracker => pb::SeriesScope::Jobtracker,
         };
-        // Without an end the cluster's clock says what is now, and then the beginning must be its too.
+        // Without --to, the range ends at the cluster's current time, but its start is computed from the
+        // local clock.
         let to = self.to;
         let from = self.from.or(to.map(|to| to - self.last));
         let now = || crate::domain::Clock::wall(&crate::domain::SystemClock);
@@ -260,7 +275,8 @@ fn series_row(series: &pb::Series) -> Row<Shown> {
     }
 }
 
-/// A bar for each point; of many, the greatest of some neighbours.
+/// Draws a sparkline with one bar per point. If there are too many points, each bar shows the maximum of
+/// several.
 fn drawn(values: &[u64]) -> String {
     let most = values.iter().max().copied().unwrap_or(0).max(1);
     let together = values.len().div_ceil(DRAWN_MAX).max(1);

@@ -1,4 +1,4 @@
-//! `raftsman node`: all nodes of all types, on or off, and since when.
+//! `raftsman node`: lists nodes of every type, their connection history and their resource usage.
 
 use clap::{Subcommand, ValueEnum};
 
@@ -15,10 +15,10 @@ use super::span::{When, between};
 use crate::wire::json::Json;
 use crate::wire::pb;
 
-/// The largest page that the cluster gives.
+/// The maximum page size that the cluster allows.
 const PAGE: i32 = 1_000;
 
-/// See the nodes: JobTrackers, TaskTrackers, and the JobClients that listen for feedback
+/// Inspect nodes: JobTrackers, TaskTrackers and JobClients that receive feedback
 #[derive(Debug, clap::Args)]
 pub(super) struct NodeCommand {
     #[command(subcommand)]
@@ -27,45 +27,45 @@ pub(super) struct NodeCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// List nodes, online or offline, and since when
+    /// List nodes and their connection state
     ///
     /// Examples:
     ///   raftsman node list
     ///   raftsman node list --type tasktracker --node-group trade --online
     #[command(visible_alias = "ls", verbatim_doc_comment)]
     List(List),
-    /// List who came and who went, the newest first
+    /// List node connections and disconnections, newest first
     ///
     /// Examples:
     ///   raftsman node history
-    ///   raftsman node history -g trade --identity w3 --went --since 1h
+    ///   raftsman node history -g trade --identity w3 --disconnected --since 1h
     #[command(verbatim_doc_comment)]
     History(History),
-    /// Show what the process of a node uses: memory, processor time, threads, files; databases and Raft
+    /// Show a node's resource usage: memory, CPU time, threads, files, storage and Raft
     ///
-    /// A JobTracker is asked itself, whichever one takes the call. A TaskTracker is shown as its last
-    /// sample told, at most a minute old.
+    /// A JobTracker's values are current, regardless of which node receives the request. A
+    /// TaskTracker's values come from its last sample, which is at most one minute old.
     ///
     /// Examples:
     ///   raftsman node info n2
     ///   raftsman node info w1 -g trade -o json
     #[command(verbatim_doc_comment)]
     Info {
-        /// Name of a JobTracker or identity of a TaskTracker; else the JobTracker that answers
+        /// JobTracker name or TaskTracker identity. Default: the JobTracker that responds
         name: Option<String>,
-        /// Which of the TaskTrackers of this name
+        /// Node group of the TaskTracker, if several groups use the same identity
         #[arg(short = 'g', long, value_name = "GROUP")]
         node_group: Option<String>,
     },
-    /// Ask the JobTracker of --addr whether it is alive; the exit code is 4 if it is not
+    /// Check the health of the JobTracker at --addr; exits 4 if the check fails
     ///
     /// Examples:
     ///   raftsman node check --addr n1:5870
-    ///   raftsman node check --ready --patience 2s
+    ///   raftsman node check --ready --request-timeout 2s
     #[cfg(feature = "server")]
     #[command(verbatim_doc_comment)]
     Check(Check),
-    /// Show what JobTrackers log, or log something else for a while, without a restart
+    /// Show or temporarily change the log level of JobTrackers, without a restart
     ///
     /// Examples:
     ///   raftsman node log-level
@@ -81,22 +81,22 @@ struct History {
     /// Only nodes of this type
     #[arg(long = "type", value_enum, ignore_case = true)]
     node_type: Option<NodeType>,
-    /// Only nodes of this node group
+    /// Only nodes in this node group
     #[arg(short = 'g', long, value_name = "GROUP")]
     node_group: Option<String>,
     /// Only this node
     #[arg(long, value_name = "NAME")]
     identity: Option<String>,
-    /// Only who came
-    #[arg(long, conflicts_with = "went")]
+    /// Only connections
+    #[arg(long = "connected", alias = "came", conflicts_with = "went")]
     came: bool,
-    /// Only who went
-    #[arg(long)]
+    /// Only disconnections
+    #[arg(long = "disconnected", alias = "went")]
     went: bool,
-    /// Only from this time on, such as 2031-04-05T06:07:08Z, or 15m for so long ago
+    /// Only events at or after this time: 2031-04-05T06:07:08Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME")]
     since: Option<When>,
-    /// Only before this time
+    /// Only events before this time
     #[arg(long, value_name = "TIME")]
     until: Option<When>,
     #[command(flatten)]
@@ -164,7 +164,7 @@ pub(super) struct List {
     /// Only nodes of this type
     #[arg(long = "type", value_enum, ignore_case = true)]
     node_type: Option<NodeType>,
-    /// Only nodes of this node group
+    /// Only nodes in this node group
     #[arg(short = 'g', long, value_name = "GROUP")]
     node_group: Option<String>,
     /// Only nodes that are online
@@ -174,11 +174,11 @@ pub(super) struct List {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum NodeType {
-    /// Decides
+    /// Servers that store and schedule jobs
     Jobtracker,
-    /// Executes
+    /// Workers that run jobs
     Tasktracker,
-    /// Submits; those that listen for feedback are shown
+    /// Clients that submit jobs; only those that receive feedback are listed
     Jobclient,
 }
 
@@ -221,7 +221,7 @@ impl NodeCommand {
 }
 
 impl List {
-    /// The same for `tasktracker list`.
+    /// Restricts the list to TaskTrackers, for `tasktracker list`.
     pub(super) fn of_tasktrackers(self) -> List {
         List { node_type: Some(NodeType::Tasktracker), ..self }
     }
@@ -249,7 +249,7 @@ impl List {
     }
 }
 
-const INFO_COLUMNS: [Column; 2] = [column("WHAT"), column("VALUE")];
+const INFO_COLUMNS: [Column; 2] = [column("FIELD"), column("VALUE")];
 
 async fn info(identity: String, node_group: String, global: &Global) -> Outcome {
     let client = global.connect.client().await?;
@@ -263,7 +263,7 @@ async fn info(identity: String, node_group: String, global: &Global) -> Outcome 
         let row = Row { id: process.identity.clone(), cells: Vec::new(), json };
         return Ok(output.print(Shape::One, &INFO_COLUMNS, &[row])?);
     }
-    // What is not there is left out, in the table too.
+    // The table omits unknown values, as the JSON does.
     let line = |(what, value): (&String, &Json)| {
         let text = match value {
             Json::Plain(serde_json::Value::String(text)) => text.clone(),

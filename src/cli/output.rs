@@ -1,4 +1,5 @@
-//! What goes to stdout: the same rows as a table, as JSON, or as ids alone. The format never depends on the terminal.
+//! Prints rows to stdout as a table, as JSON or as ids. The format does not depend on whether stdout is a
+//! terminal.
 
 use std::io::{self, Write};
 
@@ -9,30 +10,30 @@ use serde_json::Value;
 
 use crate::domain::redact_tokens;
 
-/// How rows are printed.
+/// The output format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(super) enum Format {
-    /// Columns for people.
+    /// Human-readable table
     #[default]
     Table,
-    /// A table with all columns.
+    /// Table with additional columns
     Wide,
-    /// One JSON document: an array, or an object where one thing was asked for.
+    /// One JSON document: an array, or an object for a single item
     Json,
-    /// One JSON object a line.
+    /// One JSON object per line
     Jsonl,
-    /// One id a line, for xargs.
+    /// One id per line, for xargs
     Id,
 }
 
-/// Where and how a command prints.
+/// The output settings of a command.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Output {
     pub(super) format: Format,
     pub(super) headers: bool,
 }
 
-/// A column; the narrow table leaves out the wide ones.
+/// A table column. Wide columns appear only with `-o wide`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Column {
     pub(super) name: &'static str,
@@ -47,16 +48,16 @@ pub(super) const fn wide(name: &'static str) -> Column {
     Column { name, wide: true }
 }
 
-/// One thing, in all the forms that it can be printed in.
+/// One item, in every format in which it can be printed.
 #[derive(Clone, Debug)]
 pub(super) struct Row<Json = Value> {
     pub(super) id: String,
-    /// One for each column.
+    /// One cell for each column.
     pub(super) cells: Vec<String>,
     pub(super) json: Json,
 }
 
-/// Whether a command shows one thing or any number of them, which JSON tells apart.
+/// Whether a command prints a single item (a JSON object) or a list (a JSON array).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
     One,
@@ -64,8 +65,10 @@ pub(super) enum Shape {
 }
 
 impl Output {
+    /// Prints `rows` in the selected format.
+    ///
     /// # Errors
-    /// If stdout cannot be written, also because its reader went away.
+    /// Fails if stdout cannot be written, including when its reader has closed the pipe.
     pub(super) fn print<Json: Serialize>(
         &self,
         shape: Shape,
@@ -97,15 +100,15 @@ impl Output {
             table.set_header(shown.iter().map(|at| columns[*at].name));
         }
         for row in rows {
-            // A line break in a cell would tear the table.
+            // A line break in a cell would break the table layout.
             table.add_row(shown.iter().map(|at| row.cells[*at].replace(['\n', '\r'], " ")));
         }
         table.lines().map(|line| format!("{}\n", line.trim())).filter(|line| line.len() > 1).collect()
     }
 }
 
-/// Why no row fails to be written as JSON.
-const WRITABLE: &str = "its names are strings";
+/// The reason why serializing a row cannot fail.
+const WRITABLE: &str = "all map keys are strings";
 
 fn json<Json: Serialize>(shape: Shape, rows: &[Row<Json>]) -> String {
     let all: Vec<&Json> = rows.iter().map(|row| &row.json).collect();
@@ -116,26 +119,26 @@ fn json<Json: Serialize>(shape: Shape, rows: &[Row<Json>]) -> String {
     text.expect(WRITABLE) + "\n"
 }
 
-/// A line on stdout, of a command that shows no rows.
+/// Prints a line to stdout, for commands that do not print rows.
 #[cfg(feature = "server")]
 pub(super) fn tell(text: impl std::fmt::Display) -> io::Result<()> {
     writeln!(io::stdout(), "{text}")
 }
 
-/// Bytes on stdout as they are.
+/// Writes raw bytes to stdout.
 pub(super) fn write_raw(bytes: &[u8]) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(bytes)?;
     out.flush()
 }
 
-/// A message for people, on stderr.
+/// Prints a human-readable message to stderr, with tokens redacted.
 pub(super) fn say(text: impl std::fmt::Display) {
-    // Where stderr is closed nobody can be told anyway.
+    // If stderr is closed, there is nowhere to report the error.
     let _unheard = writeln!(io::stderr(), "{}", redact_tokens(&text.to_string()));
 }
 
-/// A warning on stderr. It never changes the exit code.
+/// Prints a warning to stderr. Warnings never change the exit code.
 pub(super) fn warn(text: impl std::fmt::Display) {
     say(format_args!("warning: {text}"));
 }

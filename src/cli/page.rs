@@ -1,50 +1,51 @@
-//! Lists come in pages: how much of one is asked for, and the word that there is more.
+//! Pagination for list commands: the `--limit` and `--all` flags, page sizes and the truncation notice.
 
 use super::output::{Row, say};
 
-/// The largest page that the cluster gives.
+/// The maximum page size that the cluster allows.
 const PAGE_MAX: usize = 1_000;
-/// What a list shows that was not told how much.
+/// The number of rows shown without `--limit` or `--all`.
 const SHOWN: usize = 50;
 
-/// How much of a list is wanted.
+/// The flags that limit the length of a list.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(super) struct Limit {
-    /// At most so many; 0 lists all. Else 50, and stderr says if there are more
+    /// Maximum number of rows; 0 lists all. Default: 50, with a notice on stderr if there are more
     #[arg(short = 'n', long, value_name = "COUNT")]
     limit: Option<usize>,
-    /// All, page after page: the same as -n 0
+    /// List all rows; the same as -n 0
     #[arg(long, conflicts_with = "limit")]
     all: bool,
 }
 
 impl Limit {
-    /// The same, and everything where no number is given.
+    /// Defaults to all rows if no limit was given.
     pub(super) fn or_all(self) -> Limit {
         Limit { all: self.all || self.limit.is_none(), ..self }
     }
 
-    /// How many rows to ask for, 0 for all. Who named no number gets one more than is shown: it tells that there are more.
+    /// Returns the number of rows to request, or 0 for all. Without an explicit limit, one extra row is
+    /// requested to detect truncation.
     pub(super) fn wanted(&self) -> usize {
         if self.all { 0 } else { self.limit.unwrap_or(SHOWN + 1) }
     }
 
-    /// Takes away what is not to be shown, and says so.
+    /// Truncates `rows` to the default limit, and prints a notice if it removes any.
     pub(super) fn cut<Json>(&self, rows: &mut Vec<Row<Json>>) {
         if !self.all && self.limit.is_none() && rows.len() > SHOWN {
             rows.truncate(SHOWN);
-            say(format_args!("{SHOWN} are shown of more: --all lists all, -n COUNT as many as you say"));
+            say(format_args!("showing only {SHOWN} rows; use --all or -n COUNT to see more"));
         }
     }
 }
 
-/// How much is still to be asked for, as a page size.
+/// Returns the size of the next page, given that `have` rows have been received.
 pub(super) fn page_size(limit: usize, have: usize) -> i32 {
     let left = if limit == 0 { PAGE_MAX } else { (limit - have).min(PAGE_MAX) };
-    i32::try_from(left).expect("at most a page")
+    i32::try_from(left).expect("a page size fits in an i32")
 }
 
-/// Whether another page is wanted.
+/// Returns whether to request another page.
 pub(super) fn wants_more(limit: usize, have: usize, next_page_token: &str) -> bool {
     !next_page_token.is_empty() && (limit == 0 || have < limit)
 }

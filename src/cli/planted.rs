@@ -1,4 +1,4 @@
-//! `raftsman planted-bugs`, of builds that can have one: the catalogue for whoever looks for them.
+//! `raftsman planted-bugs`: lists the planted bugs of a test build, for the tools that try to detect them.
 
 use std::io::{self, Write};
 
@@ -20,10 +20,10 @@ pub(super) fn list() -> Outcome {
     Ok(())
 }
 
-/// Nobody shall take this process for a sound one.
+/// Prints a notice at startup, so that this process cannot be mistaken for a production build.
 pub(super) fn tell() {
     match chosen() {
         Some(planting) => say(format!("PLANTED BUG {}: {}", planting.name, planting.breaks)),
-        None => say("this build can have planted bugs; this process has none"),
+        None => say("this build supports planted bugs; none is enabled in this process"),
     }
 }

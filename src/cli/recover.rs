@@ -1,4 +1,4 @@
-//! `raftsman cluster recover`: the way on from one node when the disks of a majority are gone.
+//! `raftsman cluster recover`: starts a new cluster from one node after a majority has lost its data.
 
 use std::path::PathBuf;
 
@@ -14,10 +14,10 @@ use crate::jobtracker::backup::{Lost, RecoverError, Recovery};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Recover {
-    /// The node.data_dir of the stopped JobTracker that is to go on
+    /// Data directory (node.data_dir) of the stopped JobTracker to recover from
     #[arg(long, default_value = "/var/lib/raftsman", value_name = "DIRECTORY")]
     data_dir: PathBuf,
-    /// Do it: the id of the old cluster, as a sign that you have read what is given up
+    /// Confirm the recovery and its data loss by passing the id of the old cluster
     #[arg(long, value_name = "CLUSTER")]
     yes: Option<String>,
     #[command(flatten)]
@@ -31,33 +31,34 @@ impl Recover {
             Err(lives @ RecoverError::MajorityLives { .. }) => {
                 return Err(Failure::Conflict(lives.to_string()));
             }
-            found => found.with_context(|| format!("{data_dir} cannot be used"))?,
+            found => found.with_context(|| format!("cannot recover from {data_dir}"))?,
         };
         let lost = found.lost();
         say(warning(&lost, found.damage()));
         let Some(typed) = self.yes else {
             say(format_args!(
-                "nothing was done; to do it: raftsman cluster recover --data-dir {data_dir} --yes {}",
+                "nothing was changed; to recover, run: raftsman cluster recover --data-dir \
+                 {data_dir} --yes {}",
                 lost.cluster_id
             ));
             return print(global, &lost, "");
         };
         if typed != lost.cluster_id {
-            let problem = format!("is {typed:?}, and the node belongs to cluster {}", lost.cluster_id);
+            let problem = format!("is {typed:?}, but the node belongs to cluster {}", lost.cluster_id);
             return Err(Failure::usage("--yes", problem));
         }
         let cluster_id = found
             .begin(self.floor.at(SystemClock.wall()))
             .await
-            .context("it was not completed; run it again")?;
-        say(format_args!("start {} now, and add others with empty data directories", lost.node));
+            .context("the recovery did not complete; run the command again")?;
+        say(format_args!("start {} now, then add other nodes with empty data directories", lost.node));
         print(global, &lost, &cluster_id)
     }
 }
 
 fn warning(lost: &Lost, damage: Option<&str>) -> String {
     let has = format!(
-        "{} has cluster {} up to entry {}, of {}",
+        "{} has the data of cluster {} up to log index {}, written at {}",
         lost.node, lost.cluster_id, lost.last_index, lost.time
     );
     let others = lost.others.join(", ");
@@ -66,7 +67,7 @@ fn warning(lost: &Lost, damage: Option<&str>) -> String {
             format!("{has}. Its files are damaged ({damage}), and any later entries are unreadable")
         }
         None if others.is_empty() => {
-            return format!("{has}. It is the only node, and can be started as it is.");
+            return format!("{has}. It is the only node and can be started without recovery.");
         }
         None => has,
     };
@@ -74,8 +75,9 @@ fn warning(lost: &Lost, damage: Option<&str>) -> String {
         return format!("{has}.");
     }
     format!(
-        "{has}. What only the others had acknowledged later is lost, and what executes may run twice.\nThe data of {others} must never \
-         start again: empty it before you use those machines."
+        "{has}. Later changes that only the other nodes acknowledged will be lost, and running \
+         jobs may run twice.\nNever start {others} with the old data again: empty the data \
+         directories before you reuse those hosts."
     )
 }
 
@@ -88,7 +90,7 @@ fn print(global: &Global, lost: &Lost, cluster_id: &str) -> Outcome {
         cluster_id.into(),
     ];
     let columns =
-        [column("NODE"), column("INDEX"), column("GIVEN_UP"), column("CLUSTER"), column("NEW_CLUSTER")];
+        [column("NODE"), column("INDEX"), column("REMOVED_NODES"), column("CLUSTER"), column("NEW_CLUSTER")];
     let json = json!({
         "node": lost.node, "index": lost.last_index, "time": lost.time.to_string(), "given_up": lost.others,
         "cluster_id": lost.cluster_id, "new_cluster_id": cluster_id,

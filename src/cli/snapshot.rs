@@ -1,4 +1,4 @@
-//! `raftsman snapshot`: all that a cluster has in one file, and back.
+//! `raftsman snapshot`: saves the whole state of a cluster to a file, inspects such a file, and restores it.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -22,7 +22,7 @@ use crate::jobtracker::backup::{self, Due, DueCounts, FileError, Missed, Summary
 use crate::wire::pb;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 
-/// Save all that a cluster has, look into such a file, restore it into a new cluster
+/// Back up and restore a cluster
 #[derive(Debug, clap::Args)]
 pub(super) struct SnapshotCommand {
     #[command(subcommand)]
@@ -31,41 +31,43 @@ pub(super) struct SnapshotCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Save all jobs, results, logs, limits and tokens into a file, while the cluster works on
+    /// Save all jobs, results, logs, limits and tokens to a file while the cluster runs
     ///
-    /// Any JobTracker will do. The file gets its name once it is whole and was read back. Who has
-    /// it can read all payloads, so only you may read it.
+    /// Any JobTracker can serve the snapshot. The file appears only after it is complete and
+    /// verified. It contains all payloads, so it is readable only by you.
     ///
     /// Examples:
     ///   raftsman snapshot save raftsman.snapshot
     ///   raftsman snapshot save - --addr n2:5870 | sha256sum
     #[command(verbatim_doc_comment)]
     Save {
-        /// The file; - is stdout
+        /// File to write, or - for stdout
         file: PathBuf,
-        /// As the JobTracker of --addr has it, also without a leader: the newest changes may be missing
+        /// Save the state of the JobTracker at --addr, even without a leader; recent changes may be missing
         #[arg(long)]
         stale: bool,
     },
-    /// Check every byte of a file, and say what is in it; needs no server
+    /// Verify a snapshot file and summarize its contents; no server is needed
     ///
     /// Example:
     ///   raftsman snapshot inspect raftsman.snapshot
     #[command(verbatim_doc_comment)]
     Inspect {
-        /// The file
+        /// Snapshot file
         file: PathBuf,
     },
-    /// Begin a new cluster with what a file has
+    /// Start a new cluster from a snapshot file
     ///
-    /// It fills the empty data directory of one JobTracker, with the settings by which that starts. Run
-    /// it as the user that the JobTracker runs as.
-    /// For three nodes: stop all three and empty their data directories. Restore on n1, and start it.
-    /// Then start n2 and n3, and add each:
-    /// `raftsman cluster add n2:5871`, `raftsman cluster promote n2`.
+    /// Restores the snapshot into the empty data directory of one JobTracker. Use that JobTracker's
+    /// settings, and run the command as its user.
     ///
-    /// API tokens are valid as of the snapshot, ids go on above all old ones, and TaskTrackers and JobClients that still
-    /// run follow the new cluster. Nodes of the old one are not let in.
+    /// To restore a three-node cluster, stop all nodes and empty their data directories. Restore on
+    /// n1 and start it. Then start n2 and n3, and add each with `raftsman cluster add n2:5871` and
+    /// `raftsman cluster promote n2`.
+    ///
+    /// API tokens are valid as of the snapshot, and new ids are higher than all old ones. Running
+    /// TaskTrackers and JobClients reconnect to the new cluster. JobTrackers of the old cluster
+    /// cannot join it.
     ///
     /// Examples:
     ///   raftsman snapshot restore raftsman.snapshot --missed list
@@ -76,12 +78,12 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct Restore {
-    /// The file
+    /// Snapshot file
     file: PathBuf,
-    /// What becomes of runs that were under way when it was saved, or fell due since
-    #[arg(long, value_enum, ignore_case = true, default_value = "skip", value_name = "WHAT")]
+    /// How to handle runs that were in flight when the snapshot was saved, or have become due since
+    #[arg(long, value_enum, ignore_case = true, default_value = "skip", value_name = "POLICY")]
     missed: MissedRuns,
-    /// Say what would be done, and do nothing
+    /// Report the changes without making them
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -92,17 +94,18 @@ struct Restore {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum MissedRuns {
-    /// None runs: what had begun is DEAD, the rest SKIPPED; `raftsman job trigger` runs one of them
+    /// Run none of them: started runs become DEAD and the rest SKIPPED. Use `raftsman job trigger` to run one
     Skip,
-    /// As after an outage: what had begun runs again, and of the rest one run a job, or as its misfire policy says
+    /// Treat it as an outage: started runs run again, and each job runs once for the rest, or follows its
+    /// misfire policy
     #[value(alias = "run_once")]
     RunOnce,
-    /// List them, and do nothing
+    /// List the runs without restoring
     List,
 }
 
-const FACTS: [Column; 2] = [column("WHAT"), column("IS")];
-const DUE: [Column; 4] = [column("ID"), column("NODE_GROUP"), column("DUE"), column("WAS")];
+const FACTS: [Column; 2] = [column("FIELD"), column("VALUE")];
+const DUE: [Column; 4] = [column("ID"), column("NODE_GROUP"), column("DUE"), column("STATE")];
 
 impl SnapshotCommand {
     pub(super) async fn run(self, global: &Global) -> Outcome {
@@ -131,9 +134,9 @@ async fn save(global: &Global, file: &Path, stale: bool) -> Outcome {
         return Ok(());
     }
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    // It goes away unless it gets its name.
+    // The temporary file is deleted unless it is persisted under its final name.
     let unnamed = || NamedTempFile::with_prefix_in(".raftsman-snapshot-", folder);
-    let mut unfinished = unnamed().with_context(|| format!("{} cannot be written", file.display()))?;
+    let mut unfinished = unnamed().with_context(|| format!("cannot write {}", file.display()))?;
     while let Some(part) = parts.message().await.map_err(refused)? {
         unfinished.write_all(&part.data)?;
         progress.inc(part.data.len() as u64);
@@ -146,7 +149,7 @@ async fn save(global: &Global, file: &Path, stale: bool) -> Outcome {
     show(global, file, &found)
 }
 
-/// Reads a file to its end; on a thread of its own, so that Ctrl-C is heard.
+/// Verifies the whole file on a blocking thread, so that Ctrl-C still works.
 async fn inspect(file: PathBuf) -> Result<Summary, Failure> {
     read(file, backup::inspect).await
 }
@@ -155,15 +158,15 @@ async fn read<T: Send + 'static>(
     path: PathBuf,
     read: impl FnOnce(File) -> Result<T, FileError> + Send + 'static,
 ) -> Result<T, Failure> {
-    let progress = progress("{spinner} every byte of the snapshot is checked");
+    let progress = progress("{spinner} verifying the snapshot");
     let named = path.display().to_string();
     let done = tokio::task::spawn_blocking(move || read(File::open(path)?)).await;
     progress.finish_and_clear();
-    Ok(done.context("the check panicked")?.with_context(|| format!("{named} cannot be used"))?)
+    Ok(done.context("snapshot verification panicked")?.with_context(|| format!("cannot read the snapshot {named}"))?)
 }
 
 fn progress(template: &str) -> ProgressBar {
-    let style = ProgressStyle::with_template(template).expect("the template is right");
+    let style = ProgressStyle::with_template(template).expect("the template is valid");
     let progress = ProgressBar::no_length().with_style(style);
     progress.enable_steady_tick(Duration::from_millis(100));
     progress
@@ -200,7 +203,7 @@ fn show(global: &Global, file: &Path, found: &Summary) -> Outcome {
         ("log index".into(), format!("{id}, saved from {}", head.node)),
         ("feature level".into(), head.feature_level.to_string()),
         ("format".into(), format!("{}, written by release {}", found.format, found.release)),
-        ("checksums".into(), format!("right: {} parts and the whole, {bytes} bytes", content.parts)),
+        ("checksums".into(), format!("valid ({} parts and the whole file, {bytes} bytes)", content.parts)),
     ];
     let tables = content.inventory.tables.iter();
     facts.extend(tables.map(|(name, table)| (format!("table {name}"), format!("{} rows", table.rows))));
@@ -262,12 +265,13 @@ impl Restore {
         }
         let mut restored = String::new();
         if !self.dry_run {
-            let progress = progress("{spinner} the tables are written");
+            let progress = progress("{spinner} writing the tables");
             let done = backup::restore(&self.file, &found, &options, (self.floor.at(now), missed)).await;
             progress.finish_and_clear();
             restored = done.with_context(|| format!("nothing was restored into {data_dir}"))?.cluster_id;
             say(format!(
-                "start {} now: it is a cluster of one; then `raftsman cluster add` the others, with empty data directories",
+                "start {} now as a single-node cluster, then add the other nodes with \
+                 `raftsman cluster add`, using empty data directories",
                 options.name
             ));
         }
@@ -281,20 +285,20 @@ impl Restore {
             "tokens": tokens,
         });
         let cells = vec![done.into(), jobs.to_string(), data_dir, restored.clone()];
-        let columns = [column("DONE"), column("JOBS"), column("DATA_DIR"), column("CLUSTER")];
+        let columns = [column("RESULT"), column("JOBS"), column("DATA_DIR"), column("CLUSTER")];
         Ok(global.output().print(Shape::One, &columns, &[Row { id: restored, cells, json }])?)
     }
 }
 
-/// What is said of what is of the past.
+/// Summarizes the runs that were in flight or have become due, and how the restore handles them.
 fn fate(counts: &DueCounts, missed: Missed) -> String {
     if counts.is_empty() {
-        return "nothing was under way or has fallen due since".into();
+        return "no runs were in flight or have become due since".into();
     }
     let counted: Vec<String> = counts.iter().map(|(was, count)| format!("{count} {}", word(*was))).collect();
     let fate = match missed {
-        Missed::Skip => "of which none runs; see --missed",
-        Missed::RunLate => "which run late",
+        Missed::Skip => "none of which will run; see --missed",
+        Missed::RunLate => "which will run late",
     };
     format!("{}, {fate}", counted.join(", "))
 }
@@ -303,8 +307,8 @@ fn word(was: Was) -> &'static str {
     match was {
         Was::Executing => "executing",
         Was::Ready => "ready",
-        Was::Waiting => "fallen due",
-        Was::Scheduled => "schedules with missed instants",
+        Was::Waiting => "now due",
+        Was::Scheduled => "schedules with missed occurrences",
     }
 }
 

@@ -1,5 +1,5 @@
-//! Times on the command line: an instant, or a span that is counted back from now. A time without an offset is read in the
-//! zone of `--tz`, or by default in that of this machine, and stderr shows the result.
+//! Parses times on the command line, either absolute or as a duration before now. A time without an offset is
+//! read in the zone of `--tz`, or by default in the local zone, and the result is printed to stderr.
 
 use std::str::FromStr;
 
@@ -12,12 +12,12 @@ use crate::calendar::typed_zone;
 use crate::domain::{Clock, Millis, SystemClock, Timestamp};
 use crate::wire::{pb, timestamp};
 
-/// A time as it was typed, for commands that have `--tz`.
+/// A time as the user typed it, before `--tz` is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TypedTime {
     /// With an offset: `2031-04-05T06:07:08Z`.
     Absolute(Timestamp),
-    /// Without one: `2031-04-05 06:07`.
+    /// Without an offset: `2031-04-05 06:07`.
     Civil(DateTime),
 }
 
@@ -26,16 +26,16 @@ impl FromStr for TypedTime {
     fn from_str(text: &str) -> Result<TypedTime, String> {
         text.parse().map(TypedTime::Absolute).or_else(|wrong| {
             let civil = text.trim().parse().map(TypedTime::Civil);
-            civil.map_err(|_| format!("{wrong}, or 2031-04-05T06:07 in the time zone of this machine"))
+            civil.map_err(|_| format!("{wrong}, or 2031-04-05T06:07 in the local time zone"))
         })
     }
 }
 
 impl TypedTime {
-    /// The instant that the value of `flag` means in the zone `tz`, by default that of this machine.
+    /// Resolves the value of `flag` in the time zone `tz`, or by default in the local zone.
     ///
     /// # Errors
-    /// If the zone is needed and unknown, or the time is before 1970.
+    /// Fails if the zone is needed and unknown, or if the time is before 1970.
     pub(super) fn resolve(self, flag: &'static str, tz: Option<&str>) -> Result<Timestamp, Failure> {
         let zone = match (self, tz) {
             (TypedTime::Civil(_), Some(name)) => {
@@ -56,22 +56,23 @@ impl TypedTime {
         let (at, place) = match named {
             Some((zone, name)) => (of_zone(civil, &zone)?.0, name.to_owned()),
             None => of_zone(civil, &TimeZone::system())
-                .map(|(at, name)| (at, format!("this machine ({name})")))?,
+                .map(|(at, name)| (at, format!("the local time zone ({name})")))?,
         };
-        say(format_args!("{civil} has no offset: taken as the time of {place}, {at}"));
+        say(format_args!("{civil} has no offset; interpreting it in {place} as {at}"));
         Ok(at)
     }
 }
 
-/// `2031-04-05T06:07:08Z`, or `2031-04-05 06:07` in the zone of this machine, which it says then: clap reads a value once.
+/// Parses `2031-04-05T06:07:08Z`, or `2031-04-05 06:07` in the local zone. In the second case it prints the
+/// result, which appears once because clap parses each value once.
 ///
 /// # Errors
-/// What to write.
+/// Returns a message with the expected format.
 pub(super) fn instant(text: &str) -> Result<Timestamp, String> {
     text.parse::<TypedTime>()?.in_zone(None)
 }
 
-/// The instant at which the clocks of a zone show this, and what the zone is called there.
+/// Converts a wall-clock time in `zone` to a timestamp, and returns it with the zone's name or offset.
 fn of_zone(civil: DateTime, zone: &TimeZone) -> Result<(Timestamp, String), String> {
     let zoned = civil.to_zoned(zone.clone()).map_err(|error| error.to_string())?;
     let name = zone.iana_name().map_or_else(|| zoned.offset().to_string(), str::to_owned);
@@ -80,7 +81,7 @@ fn of_zone(civil: DateTime, zone: &TimeZone) -> Result<(Timestamp, String), Stri
     Ok((Timestamp::from_millis(ms), name))
 }
 
-/// `2031-04-05T06:07:08Z`, or `15m`: so long ago.
+/// An absolute time such as `2031-04-05T06:07:08Z`, or a duration before now such as `15m`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum When {
     At(Timestamp),
@@ -94,7 +95,7 @@ impl FromStr for When {
             return Ok(When::Ago(ago));
         }
         instant(text).map(When::At).map_err(|_| {
-            format!("{text:?} is neither a time such as 2031-04-05T06:07:08Z nor a span such as 15m")
+            format!("{text:?} is neither a time such as 2031-04-05T06:07:08Z nor a duration such as 15m")
         })
     }
 }
@@ -108,7 +109,7 @@ impl When {
     }
 }
 
-/// A time from one instant to another; none if neither is given.
+/// Builds a time range, or `None` if neither bound is given.
 pub(super) fn between(since: Option<When>, until: Option<When>) -> Result<Option<pb::TimeSpan>, Failure> {
     if since.is_none() && until.is_none() {
         return Ok(None);
@@ -126,21 +127,21 @@ mod tests {
         assert_eq!("15m".parse(), Ok(When::Ago(Millis::from_secs(900))));
         assert!(matches!("2031-04-05T06:07:08Z".parse(), Ok(When::At(_))));
         assert!(matches!("2031-04-05 06:07".parse(), Ok(When::At(_))));
-        assert!("yesterday".parse::<When>().unwrap_err().contains("nor a span such as 15m"));
+        assert!("yesterday".parse::<When>().unwrap_err().contains("nor a duration such as 15m"));
     }
 
     #[test]
     fn a_time_without_an_offset_is_what_the_clocks_here_show() {
-        let shanghai = TimeZone::get("Asia/Shanghai").expect("it is bundled");
+        let shanghai = TimeZone::get("Asia/Shanghai").expect("the zone is bundled");
         for text in ["2031-04-05T06:07", "2031-04-05 06:07:00"] {
-            let (at, name) = of_zone(text.parse().expect("a civil time"), &shanghai).expect("it exists");
+            let (at, name) = of_zone(text.parse().expect("a civil time"), &shanghai).expect("the time exists in the zone");
             assert_eq!((at.to_string(), name.as_str()), ("2031-04-04T22:07:00.000Z".into(), "Asia/Shanghai"));
         }
         assert!(instant("2031-04-05").is_ok() && instant("2031-04-05T06:07:08+08:00").is_ok());
         assert_eq!(
             instant("tomorrow").unwrap_err(),
-            "\"tomorrow\" is not an RFC 3339 time such as 2031-04-05T06:07:08Z, or 2031-04-05T06:07 in the time zone of \
-             this machine"
+            "\"tomorrow\" is not an RFC 3339 time such as 2031-04-05T06:07:08Z, or \
+             2031-04-05T06:07 in the local time zone"
         );
     }
 }

@@ -1,4 +1,5 @@
-//! Who runs until he is told to stop hears it while he starts, too.
+//! Registers the shutdown signal handlers early, so that long-running commands also handle a signal during
+//! startup.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -8,12 +9,12 @@ use futures_util::future::maybe_done;
 
 use crate::tasktracker::shutdown_signal;
 
-/// Ready at the first SIGTERM or Ctrl-C from now on. A [`shutdown_signal`] that nobody has asked yet hears nothing, and then the
-/// system ends the process where it is.
+/// Returns a future that completes at the first SIGTERM or Ctrl-C from now on. [`shutdown_signal`] installs
+/// its handlers only when it is first polled; until then, a signal kills the process.
 pub(super) async fn told_to_stop() -> Pin<Box<impl Future<Output = ()>>> {
     let mut signal = Box::pin(maybe_done(shutdown_signal()));
     poll_fn(|context| {
-        // What it says now it says again.
+        // `maybe_done` stores an early result and returns it on the next poll.
         let _ = signal.as_mut().poll(context);
         Poll::Ready(())
     })

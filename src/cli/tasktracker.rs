@@ -1,4 +1,5 @@
-//! `raftsman tasktracker`: the built-in agent with its shell and http runners.
+//! `raftsman tasktracker`: runs the built-in TaskTracker with its shell or HTTP runner, and manages
+//! TaskTrackers.
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +19,7 @@ use crate::tasktracker::{
 };
 use crate::tls::Mode;
 
-/// Run TaskTrackers, and see them
+/// Run and manage TaskTrackers, the workers that execute jobs
 #[derive(Debug, clap::Args)]
 pub(super) struct TaskTrackerCommand {
     #[command(subcommand)]
@@ -28,7 +29,7 @@ pub(super) struct TaskTrackerCommand {
 #[derive(Debug, Subcommand)]
 enum Verb {
     Run(Box<Run>),
-    /// List TaskTrackers: the same as `raftsman node list --type tasktracker`
+    /// List TaskTrackers; the same as `raftsman node list --type tasktracker`
     ///
     /// Example:
     ///   raftsman tasktracker list -g trade --online
@@ -36,21 +37,26 @@ enum Verb {
     List(node::List),
     Drain(hold::Drain),
     Undrain(hold::Undrain),
+    #[command(name = "concurrency", alias = "slots")]
     Slots(hold::Slots),
 }
 
-/// Run a TaskTracker that executes jobs by a command or by a call
+/// Run a TaskTracker that executes jobs as shell commands or HTTP requests
 ///
-/// SIGTERM drains: nothing new is taken, what runs may finish, results are reported.
+/// On SIGTERM, the TaskTracker stops accepting jobs, lets running jobs finish and reports their
+/// results.
 ///
-/// The shell runner runs a command for each job: the payload on its stdin, params in its
-/// environment, each line of output becomes a line of the job log, stdout is the result. With
-/// --script-from-payload the payload itself is the command: whoever may submit to the node group
-/// may then run anything here.
+/// The shell runner starts a command for each job, with the payload on stdin and the parameters
+/// in the environment. Each output line goes to the job log, and stdout is the result. With
+/// --script-from-payload, the payload itself is the command, so anyone who can submit to the
+/// node group can run arbitrary code on this host.
 ///
-/// The http runner posts the payload to a URL with what the job is in headers. 2xx is success with
-/// the body as the result; 409, 425, 429 and 503 are EXECUTE_LATER; other 4xx are EXECUTE_FAILED; all
-/// else, redirects too, is EXECUTE_EXCEPTION.
+/// The http runner POSTs the payload to a URL, with the job's metadata in headers. The response
+/// status determines the outcome:
+///   2xx                  success; the body is the result
+///   409, 425, 429, 503   EXECUTE_LATER
+///   other 4xx            EXECUTE_FAILED
+///   anything else        EXECUTE_EXCEPTION, including redirects
 ///
 /// Examples:
 ///   raftsman tasktracker run -g trade --runner shell --command 'jq .order_id' --concurrency 8
@@ -58,116 +64,119 @@ enum Verb {
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 struct Run {
-    /// The group whose jobs it runs
+    /// Node group whose jobs to run
     #[arg(short = 'g', long = "node-group", visible_alias = "group", value_name = "GROUP")]
     node_group: String,
-    /// How it runs them
+    /// How to execute jobs
     #[arg(long, value_enum, ignore_case = true)]
     runner: Runner,
-    /// shell: the command, run by /bin/sh -c
+    /// shell: command to run with /bin/sh -c
     #[arg(long, value_name = "COMMAND", conflicts_with = "script_from_payload")]
     command: Option<String>,
-    /// shell: the payload is the command
+    /// shell: run each job's payload as the command
     #[arg(long)]
     script_from_payload: bool,
-    /// http: where to post
+    /// http: URL to POST jobs to
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     /// http: trust only the CAs in this PEM file for an https --url. Default: the system's CAs and those of --ca-file
     #[arg(long, env = "RAFTSMAN_URL_CA_FILE", hide_env_values = true, value_name = "FILE")]
     url_ca_file: Option<PathBuf>,
-    /// Only jobs of this kind; can be given many times. Else jobs of any kind
+    /// Only run jobs of this kind; repeatable. Default: all kinds
     #[arg(long = "kind", value_name = "KIND")]
     kinds: Vec<String>,
-    /// How many executions run at a time
+    /// Maximum number of jobs to run at once
     #[arg(long, default_value_t = 4, value_name = "COUNT")]
     concurrency: u32,
-    /// Its stable name, the same after a restart; else the one that --data-dir keeps, else one is made
+    /// Name that identifies this TaskTracker across restarts. Default: the name stored in --data-dir, or a
+    /// generated one
     #[arg(long, value_name = "NAME")]
     identity: Option<String>,
-    /// Where results that are not acknowledged yet outlive the process
+    /// Directory in which unacknowledged results survive a restart
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
-    /// How long executions may run on after SIGTERM
-    #[arg(long, default_value = "25s", value_name = "SPAN")]
+    /// How long running jobs have to finish after SIGTERM
+    #[arg(long, default_value = "25s", value_name = "DURATION")]
     drain_timeout: Millis,
-    /// shell: how long a stopped command has between TERM and KILL
-    #[arg(long, default_value = "5s", value_name = "SPAN")]
+    /// shell: time between SIGTERM and SIGKILL when stopping a command
+    #[arg(long, default_value = "5s", value_name = "DURATION")]
     grace: Millis,
-    /// shell: what becomes of processes that a command has started and that run on when it ends
-    #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FATE")]
+    /// shell: how to handle background processes that outlive the command
+    #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "POLICY")]
     background: Background,
-    /// shell: exit codes that are EXECUTE_SUCCESS
+    /// shell: exit codes that mean EXECUTE_SUCCESS
     #[arg(long, default_value = "0", value_delimiter = ',', value_name = "CODES")]
     exit_success: Vec<i32>,
-    /// shell: exit codes that are EXECUTE_LATER
+    /// shell: exit codes that mean EXECUTE_LATER
     #[arg(long, default_value = "75", value_delimiter = ',', value_name = "CODES")]
     exit_later: Vec<i32>,
-    /// shell: exit codes that are EXECUTE_FAILED, never retried; all others are EXECUTE_EXCEPTION
+    /// shell: exit codes that mean EXECUTE_FAILED, which is never retried. Unlisted codes mean
+    /// EXECUTE_EXCEPTION
     #[arg(long, value_delimiter = ',', value_name = "CODES")]
     exit_failed: Vec<i32>,
-    /// What jobs log below this level does not go into the job log; the shell runner logs output as INFO and WARN
+    /// Minimum level of job output to record in the job log. The shell runner logs output as INFO and WARN
     #[arg(long, value_enum, ignore_case = true, default_value_t = Level::Info, value_name = "LEVEL")]
     biz_log_level: Level,
-    /// Take nothing new while the processors are busier than so many percent
+    /// Stop accepting jobs while CPU usage is above this percentage
     #[arg(long, value_name = "PERCENT")]
     cpu_max: Option<f64>,
-    /// Take nothing new while more than so many percent of the machine's memory are taken
+    /// Stop accepting jobs while the host's memory usage is above this percentage
     #[arg(long, value_name = "PERCENT")]
     memory_max: Option<f64>,
-    /// Take nothing new while the load average of a minute is higher than this for each processor
+    /// Stop accepting jobs while the one-minute load average per CPU is above this value
     #[arg(long, value_name = "LOAD")]
     load_max: Option<f64>,
-    /// Serve status, running jobs, terminate, metrics and LTS's commands over HTTP: PORT on loopback, or
-    /// ADDRESS:PORT. Whoever reaches it may terminate jobs
+    /// Serve status, running jobs, job termination, metrics and LTS commands over HTTP. A PORT alone listens
+    /// on loopback. Anyone who can reach this address can terminate jobs
     #[arg(long, value_name = "[ADDRESS:]PORT", env = "RAFTSMAN_TASKTRACKER_HTTP", hide_env_values = true)]
     http: Option<String>,
-    /// The certificate of --http, in PEM: it speaks TLS then
+    /// PEM certificate file; enables TLS for --http
     #[arg(long, value_name = "FILE", requires = "http", requires = "http_key_file")]
     http_cert_file: Option<PathBuf>,
-    /// The key of that certificate
+    /// Private key file for --http-cert-file
     #[arg(long, value_name = "FILE", requires = "http_cert_file")]
     http_key_file: Option<PathBuf>,
-    /// Whether --http takes plain text beside TLS
+    /// Whether --http also accepts plaintext when TLS is enabled
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "MODE")]
     http_tls: HttpTls,
-    /// A name by which browsers may reach --http, such as that of a proxy; can be given many times. Addresses,
-    /// localhost and the names of the TaskTracker and its machine are known, and programs may use any name
+    /// Additional host name that browsers may use to reach --http, such as a proxy's; repeatable. IP
+    /// addresses, localhost and the names of the TaskTracker and its host are always allowed. Other clients
+    /// may use any name
     #[arg(long = "http-host", value_name = "NAME", requires = "http")]
     http_hosts: Vec<String>,
-    /// Which events are logged; RAFTSMAN_LOG wins
+    /// Log filter; RAFTSMAN_LOG takes precedence
     #[arg(long, default_value = "info", value_name = "FILTER")]
     log: String,
-    /// How log lines look
+    /// Log format
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
     log_format: Style,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Runner {
-    /// A command
+    /// Run a shell command for each job
     Shell,
-    /// A call
+    /// Send an HTTP POST request for each job
     Http,
 }
 
-/// What the endpoint takes that has a certificate.
+/// The connections that the HTTP endpoint accepts when it has a certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum HttpTls {
-    /// TLS alone
+    /// Accept only TLS
     #[default]
     Require,
-    /// Both, while those who ask change over
+    /// Accept both TLS and plaintext, while clients migrate
     Allow,
 }
 
-/// What is left in the background.
+/// The policy for background processes that outlive a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum Background {
-    /// It may stay; the job log names it
+    /// Leave them running and list them in the job log
     #[default]
     Stay,
-    /// It is stopped before the run ends
+    /// Stop them before the run finishes
     Stop,
 }
 
@@ -212,10 +221,11 @@ impl Run {
             Runner::Shell => self.register(builder, self.shell()?.kept()),
             Runner::Http => self.register(builder, self.http(global.connect.ca_file.as_deref())?),
         }?;
-        builder.run_until(stop).await.context("the tasktracker ended").map_err(Failure::from)
+        builder.run_until(stop).await.context("the TaskTracker stopped").map_err(Failure::from)
     }
 
-    /// Authorities may be given for the URL alone, and then the JobTrackers need not speak TLS.
+    /// Returns the options for connecting to JobTrackers. `--ca-file` may be meant only for an https `--url`,
+    /// and in that case it must not make TLS mandatory for JobTrackers.
     fn connect(&self, global: &Global) -> Connect {
         let mut connect = global.connect.clone();
         let maybe_for_url = self.url.as_deref().is_some_and(is_https)
@@ -239,7 +249,8 @@ impl Run {
         if self.kinds.is_empty() {
             if self.script_from_payload {
                 tracing::warn!(
-                    "it runs the payload of every job of its node group; --kind sh takes scripts alone"
+                    "the payload of every job in this node group will run as a script; use \
+                     --kind sh to accept only script jobs"
                 );
             }
             return Ok(builder.register_any(runner));
@@ -255,13 +266,13 @@ impl Run {
 
     fn shell(&self) -> Result<ShellRunner, Failure> {
         if self.url.is_some() {
-            return Err(Failure::usage("--url", "is of the http runner; give --command"));
+            return Err(Failure::usage("--url", "requires --runner http; the shell runner uses --command"));
         }
         let runner = match (&self.command, self.script_from_payload) {
             (Some(command), _) => ShellRunner::command(command),
             (None, true) => ShellRunner::script_from_payload(),
             (None, false) => {
-                return Err(Failure::usage("--command", "is missing; give it, or --script-from-payload"));
+                return Err(Failure::usage("--command", "is required unless --script-from-payload is given"));
             }
         };
         let exit_codes = ExitCodes {
@@ -278,9 +289,9 @@ impl Run {
 
     fn http(&self, ca_file: Option<&Path>) -> Result<HttpRunner, Failure> {
         if self.command.is_some() || self.script_from_payload {
-            return Err(Failure::usage("--command", "is of the shell runner; give --url"));
+            return Err(Failure::usage("--command", "requires --runner shell; the http runner uses --url"));
         }
-        let url = self.url.as_deref().ok_or_else(|| Failure::usage("--url", "is missing: where to post"))?;
+        let url = self.url.as_deref().ok_or_else(|| Failure::usage("--url", "is required with --runner http"))?;
         Ok(match (&self.url_ca_file, ca_file) {
             (Some(own), _) if is_https(url) => HttpRunner::with_ca_file(url, own)
                 .map_err(|invalid| FieldError { field: "url_ca_file".into(), ..invalid })?,
@@ -325,7 +336,7 @@ mod tests {
         };
         assert_eq!(tls("--runner http --url https://x/"), Some(Mode::Prefer));
         assert_eq!(tls("--runner http --url https://x/ --tls require"), Some(Mode::Require));
-        // Else they are for the JobTrackers, and a file alone asks for TLS.
+        // In the remaining cases the CA file is for the JobTrackers, and a CA file alone implies TLS.
         assert_eq!(tls("--runner http --url https://x/ --addr https://n1:5870"), None);
         assert_eq!(tls("--runner http --url http://x/"), None);
         assert_eq!(tls("--runner shell --command cat"), None);
@@ -344,15 +355,15 @@ mod tests {
             run("--runner http --url ftp://x").http(None).unwrap_err().message(),
         ];
         expect_test::expect![[r#"
-            error: the command is wrong
-              --command: is missing; give it, or --script-from-payload
-            error: the command is wrong
-              --url: is of the http runner; give --command
-            error: the command is wrong
-              --url: is missing: where to post
-            error: the command is wrong
-              --command: is of the shell runner; give --url
-            error: the command is wrong
+            error: invalid arguments
+              --command: is required unless --script-from-payload is given
+            error: invalid arguments
+              --url: requires --runner http; the shell runner uses --command
+            error: invalid arguments
+              --url: is required with --runner http
+            error: invalid arguments
+              --command: requires --runner shell; the http runner uses --url
+            error: invalid arguments
               url: "ftp://x" is not a URL such as http://127.0.0.1:8080/jobs
         "#]]
         .assert_eq(&told.concat());

@@ -1,4 +1,5 @@
-//! `raftsman tls`: certificates for a cluster that has no authority of its own.
+//! `raftsman tls`: creates a certificate authority (CA) and issues certificates, for clusters that have no CA
+//! of their own.
 
 use std::path::PathBuf;
 
@@ -10,10 +11,10 @@ use super::failure::{Failure, Outcome};
 use super::output::{Row, Shape, column};
 use crate::tls::authority::{self, Pair};
 
-/// What the files of the authority are called.
+/// The base name of the CA's files.
 const CA: &str = "ca";
 
-/// Make certificates, for who has no authority of his own
+/// Create a CA and issue TLS certificates
 #[derive(Debug, clap::Args)]
 pub(super) struct TlsCommand {
     #[command(subcommand)]
@@ -22,12 +23,12 @@ pub(super) struct TlsCommand {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// The authority, once for a cluster
+    /// Manage the cluster's certificate authority (CA)
     Ca {
         #[command(subcommand)]
         verb: CaVerb,
     },
-    /// What each machine shows
+    /// Manage host certificates
     Cert {
         #[command(subcommand)]
         verb: CertVerb,
@@ -36,18 +37,19 @@ enum Verb {
 
 #[derive(Debug, Subcommand)]
 enum CaVerb {
-    /// Make ca.pem, which every machine gets, and ca-key.pem, which stays where you make certificates
+    /// Create a CA certificate (ca.pem) and its private key (ca-key.pem)
     ///
-    /// Whoever has the key can make JobTrackers.
+    /// Create one CA per cluster and copy ca.pem to every host. Keep ca-key.pem only where you
+    /// issue certificates: anyone who has it can issue certificates for JobTrackers.
     ///
     /// Example:
     ///   raftsman tls ca create
     #[command(verbatim_doc_comment)]
     Create {
-        /// Where the files go
+        /// Directory to write the files to
         #[arg(long, default_value = ".", value_name = "DIRECTORY")]
         directory: PathBuf,
-        /// How long it lasts
+        /// Validity period in days
         #[arg(long, default_value_t = 3650, value_parser = clap::value_parser!(u32).range(1..=36_500))]
         days: u32,
     },
@@ -55,22 +57,23 @@ enum CaVerb {
 
 #[derive(Debug, Subcommand)]
 enum CertVerb {
-    /// Make NAME.pem and NAME-key.pem, for all names and addresses by which the machine is called
+    /// Issue a host certificate (NAME.pem) and its private key (NAME-key.pem)
     ///
-    /// Each JobTracker reads them by tls.cert_file and tls.key_file, and makes use of new ones within a
-    /// second. Names may begin with `*.`.
+    /// List every name and address by which the host is reached. Names may start with `*.`. A
+    /// JobTracker reads the files from tls.cert_file and tls.key_file, and picks up new ones within
+    /// a second.
     ///
     /// Example:
     ///   raftsman tls cert create n1.example n1 10.0.0.1
     #[command(verbatim_doc_comment)]
     Create {
-        /// Names and addresses; the first one names the files
+        /// Host names and IP addresses; the first one is used for the file names
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
-        /// Where the authority's files are, and the new ones go
+        /// Directory that contains the CA's files and receives the new ones
         #[arg(long, default_value = ".", value_name = "DIRECTORY")]
         directory: PathBuf,
-        /// How long it lasts
+        /// Validity period in days
         #[arg(long, default_value_t = 825, value_parser = clap::value_parser!(u32).range(1..=36_500))]
         days: u32,
     },

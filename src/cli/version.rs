@@ -1,4 +1,4 @@
-//! `raftsman version`.
+//! `raftsman version`: prints the version and commit of this binary.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! A tar.gz in memory, of a few small files: what every machine can open.
+//! Builds a small tar.gz archive in memory. The format can be opened on any host.
 
 use std::io::{self, Write as _};
 
@@ -8,7 +8,7 @@ use flate2::write::GzEncoder;
 use crate::domain::Timestamp;
 
 const BLOCK: usize = 512;
-/// In which everything lies, so that it does not spill where it is unpacked.
+/// The top-level directory of the archive, so that unpacking it creates only one entry.
 const FOLDER: &str = "raftsman-debug";
 
 pub(super) struct Archive {
@@ -32,7 +32,7 @@ impl Archive {
         put(116, "0000000\0");
         put(124, &format!("{:011o}\0", content.len()));
         put(136, &format!("{:011o}\0", self.at.as_millis() / 1000));
-        // The sum is made with blanks in its own place.
+        // The tar checksum is computed with its own field set to spaces.
         put(148, "        ");
         put(156, "0");
         put(257, "ustar\x0000");

@@ -1,13 +1,14 @@
-//! Strikes out what a stranger must not read: tokens, passwords, and all of an address that may hold one.
+//! Redacts tokens, passwords and the parts of URLs that may contain secrets.
 //!
-//! It errs on the side of striking: a URL keeps its scheme and host, since webhooks have their secret in the path.
+//! It prefers to redact too much. A URL keeps only its scheme and host, because webhook URLs have their
+//! secret in the path.
 
 const STRUCK: &str = "***";
-/// A secret follows at once, in any case.
+/// Prefixes that are directly followed by a secret. Matching ignores case.
 const SIGNS: [&str; 4] = ["rft_", "bearer ", "basic ", "token="];
-/// Names of what is secret, or the beginning of one.
+/// Names, or name prefixes, of settings whose values are secret.
 const NAMES: [&str; 5] = ["password", "passwd", "secret", "api_key", "apikey"];
-/// Where a name has this, its value is a path, which helps.
+/// A setting whose name contains this holds a file path, which is useful for diagnosis and is not redacted.
 const IS_PATH: &str = "_file";
 
 pub(super) fn redacted(text: &str) -> String {
@@ -23,7 +24,7 @@ fn without_urls(line: &str) -> String {
         let end = rest.find(|c: char| c.is_whitespace() || "\"'<>`,)]}".contains(c)).unwrap_or(rest.len());
         let (url, after) = rest.split_at(end);
         let (host, path) = url.split_at(url.find(['/', '?', '#']).unwrap_or(url.len()));
-        // A password may have an @ of its own.
+        // The password may itself contain an @.
         out.push_str(host.rsplit_once('@').map_or(host, |(_, host)| host));
         if path.len() > 1 {
             out.push('/');
@@ -69,7 +70,7 @@ fn without_words(line: &str) -> String {
     out
 }
 
-/// The first sign or name from there on.
+/// Finds the first secret prefix or secret name at or after `from`.
 fn next(lower: &str, from: usize) -> Option<(usize, &'static str)> {
     let words = SIGNS.iter().chain(&NAMES);
     words.filter_map(|word| Some((lower[from..].find(word)? + from, *word))).min()

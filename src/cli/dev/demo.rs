@@ -1,4 +1,4 @@
-//! What `raftsman dev --demo` gives the cluster to do, so that each page and each list has something to show.
+//! The sample jobs of `raftsman dev --demo`, chosen so that every console page and every list has content.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use crate::domain::Millis;
 use crate::jobtracker::JobTracker;
 use crate::wire::pb::access_service_client::AccessServiceClient;
 use crate::wire::{duration, pb};
-/// Told by its steps, so that somebody who looks sees it execute and its log grow.
-const SLOW: &str = "for part in $(seq 1 12); do echo \"part $part of 12 is imported\"; sleep 1.5; done";
-const BROKEN: &str = "echo 'the warehouse does not answer: connection refused' >&2; exit 1";
+/// A slow script that prints its progress, so that the user can watch it run and its log grow.
+const SLOW: &str = "for part in $(seq 1 12); do echo \"imported part $part of 12\"; sleep 1.5; done";
+const BROKEN: &str = "echo 'cannot reach the warehouse: connection refused' >&2; exit 1";
 
-/// Something that keeps happening, and one of each thing that may happen to a job.
+/// Submits a recurring job and one example of each job state.
 pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> Outcome {
     let heartbeat = client.submit_raw("sh", "date").task_id("demo-every-10s").cron("*/10 * * * * ?", "UTC");
     let heartbeat = heartbeat.await?;
@@ -23,7 +23,7 @@ pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> Outcome {
     }
     client
         .suspend(
-            Act::on(JobRef::task(NODE_GROUP_DEFAULT, "demo-suspended")).because("waits for the new disk"),
+            Act::on(JobRef::task(NODE_GROUP_DEFAULT, "demo-suspended")).because("waiting for the new disk"),
         )
         .await?;
     make_token(client).await;
@@ -38,7 +38,8 @@ pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> Outcome {
     Ok(())
 }
 
-/// One whose secret nobody gets, and one only however often a kept cluster starts within its day.
+/// Creates a sample token and discards its secret. The fixed request id prevents duplicates when a persistent
+/// cluster restarts within the token's lifetime of one day.
 async fn make_token(client: &JobClient) {
     let request = pb::CreateTokenRequest {
         name: "demo-dashboard".into(),
@@ -48,9 +49,9 @@ async fn make_token(client: &JobClient) {
         ..Default::default()
     };
     let call = async |via, request| AccessServiceClient::new(via).create_token(request).await;
-    // Kept data may be of a release that has no tokens.
+    // A persistent data directory may come from a release that does not support tokens.
     if let Err(error) = client.call(request, call).await {
-        tracing::debug!(%error, "the demo shows no token");
+        tracing::debug!(%error, "cannot create the demo token");
     }
 }
 

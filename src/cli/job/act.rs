@@ -1,4 +1,5 @@
-//! `raftsman job cancel`, `terminate`, `retry` and `dismiss`: each says exactly what it meant.
+//! `raftsman job cancel`, `terminate`, `retry` and `dismiss`. Each prints the exact outcome and maps it to an
+//! exit code.
 
 use super::super::Global;
 use super::super::connect::jobs;
@@ -10,10 +11,11 @@ use super::target::{RunTarget, Target};
 use crate::client::{JobClient, JobRef};
 use crate::wire::pb;
 
-/// Cancel a job: nothing of it will be dispatched any more, and what executes is asked to stop
+/// Cancel a job and ask its running executions to stop
 ///
-/// CANCELLED: nothing of it runs. CANCEL_REQUESTED: something executes and was asked to stop.
-/// Exits 6 if it had ended, 3 if there is no such job.
+/// No further runs are dispatched. The outcome is CANCELLED if nothing was running, or
+/// CANCEL_REQUESTED if an execution was asked to stop. Exits 6 if the job has already finished,
+/// or 3 if it does not exist.
 ///
 /// Examples:
 ///   raftsman job cancel 42.0
@@ -23,14 +25,15 @@ use crate::wire::pb;
 pub(super) struct Cancel {
     #[command(flatten)]
     target: Target,
-    /// Shown in the job log
+    /// Reason to record in the job log
     #[arg(long, default_value = "")]
     reason: String,
 }
 
-/// Stop what executes now: asked first, killed after a grace; there is no further attempt
+/// Stop a running execution without retrying it
 ///
-/// Of a job its live run is stopped.
+/// The execution is asked to stop, and is killed after a grace period. Given a job id, the
+/// job's active run is terminated.
 ///
 /// Example:
 ///   raftsman job terminate 42.0/3 --reason 'wrong input'
@@ -39,15 +42,15 @@ pub(super) struct Cancel {
 pub(super) struct Terminate {
     #[command(flatten)]
     target: RunTarget,
-    /// Shown in the job log
+    /// Reason to record in the job log
     #[arg(long, default_value = "")]
     reason: String,
 }
 
-/// Run a finished run again, as a new run of its job
+/// Retry a finished run as a new run of the same job
 ///
-/// The new run keeps the planned time. Given a job, its last dead run is retried, unless that run was already
-/// retried or dismissed.
+/// The new run keeps the original scheduled time. Given a job id, the job's last dead run is
+/// retried, unless it has already been retried or dismissed.
 ///
 /// Example:
 ///   raftsman job list --state dead -o id | xargs -rn1 raftsman job retry
@@ -56,15 +59,15 @@ pub(super) struct Terminate {
 pub(super) struct Retry {
     #[command(flatten)]
     target: RunTarget,
-    /// Shown in the job log
+    /// Reason to record in the job log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }
 
-/// Take a dead run out of the dead queue without running it
+/// Remove a run from the dead queue without retrying it
 ///
-/// The run stays in the history and its job is not changed. Given a job, its last dead run is dismissed.
-/// Exits 6 if the run is not dead, 3 if it is unknown.
+/// The run stays in the history, and its job is unchanged. Given a job id, the job's last dead
+/// run is dismissed. Exits 6 if the run is not dead, or 3 if it does not exist.
 ///
 /// Example:
 ///   raftsman job list --queue dead -o id | xargs -rn1 raftsman job dismiss
@@ -73,12 +76,12 @@ pub(super) struct Retry {
 pub(super) struct Dismiss {
     #[command(flatten)]
     target: RunTarget,
-    /// Shown in the job log
+    /// Reason to record in the job log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }
 
-/// The run that an id names: of a job its live one, else its last.
+/// Resolves `id` to a run id. A job id resolves to the job's active run, or otherwise to its last run.
 async fn run_id(client: &JobClient, id: &str) -> Result<String, Failure> {
     if id.contains('/') {
         return Ok(id.to_owned());
@@ -119,10 +122,10 @@ fn cancelled(outcome: pb::CancelOutcome, job_id: &str, ended: &str) -> Outcome {
     match outcome {
         pb::CancelOutcome::Cancelled | pb::CancelOutcome::CancelRequested => Ok(()),
         pb::CancelOutcome::AlreadyFinished => {
-            Err(Failure::Conflict(format!("job {job_id} had ended as {ended}; nothing changed")))
+            Err(Failure::Conflict(format!("job {job_id} already finished as {ended}; nothing changed")))
         }
         pb::CancelOutcome::NotFound | pb::CancelOutcome::Unspecified => {
-            Err(Failure::NotFound("no such job is known; look for it with `raftsman job list`".into()))
+            Err(Failure::NotFound("job not found; search for it with `raftsman job list`".into()))
         }
     }
 }
@@ -145,11 +148,11 @@ fn terminated(outcome: pb::TerminateOutcome, run_id: &str) -> Outcome {
     match outcome {
         pb::TerminateOutcome::Requested => Ok(()),
         pb::TerminateOutcome::NotExecuting => Err(Failure::Conflict(format!(
-            "nothing of run {run_id} executes now; `raftsman job cancel` ends its job"
+            "run {run_id} is not executing; use `raftsman job cancel` to cancel its job"
         ))),
-        pb::TerminateOutcome::AlreadyFinished => Err(Failure::Conflict(format!("run {run_id} had ended"))),
+        pb::TerminateOutcome::AlreadyFinished => Err(Failure::Conflict(format!("run {run_id} already finished"))),
         pb::TerminateOutcome::NotFound | pb::TerminateOutcome::Unspecified => {
-            Err(Failure::NotFound(format!("no run {run_id} is known; see `raftsman job runs`")))
+            Err(Failure::NotFound(format!("run {run_id} was not found; see `raftsman job runs`")))
         }
     }
 }
@@ -177,13 +180,13 @@ fn retried(outcome: pb::RetryOutcome, id: &str) -> Outcome {
     match outcome {
         pb::RetryOutcome::Accepted => Ok(()),
         pb::RetryOutcome::NotDead if id.contains('/') => {
-            Err(Failure::Conflict(format!("run {id} or its job has not ended; nothing changed")))
+            Err(Failure::Conflict(format!("run {id} or its job has not finished; nothing changed")))
         }
         pb::RetryOutcome::NotDead => Err(Failure::Conflict(format!(
             "job {id} has no dead run, or its last one was already retried or dismissed; `raftsman job trigger {id}` runs it now"
         ))),
         pb::RetryOutcome::NotFound | pb::RetryOutcome::Unspecified => {
-            Err(Failure::NotFound(format!("nothing is known of {id}; see `raftsman job runs`")))
+            Err(Failure::NotFound(format!("{id} was not found; see `raftsman job runs`")))
         }
     }
 }

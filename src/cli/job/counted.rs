@@ -1,4 +1,5 @@
-//! How many runs of listed jobs have ended, by fate: a list tells that of no job, since it would have to read their ledgers.
+//! Adds the counts of finished runs by final state to listed jobs. The list API omits them, because it would
+//! have to read each job's run history.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,12 @@ use super::super::failure::Failure;
 use crate::client::{ClientError, JobClient};
 use crate::wire::{Reason, pb};
 
-/// Jobs that are asked about at a time: few, since a long ledger is much to read, and others want the leader too.
+/// The number of concurrent lookups. It is small because a long history is expensive to read and the leader
+/// has other work.
 const AT_A_TIME: usize = 8;
 
-/// Fills in what is missing. `of_runs` says that the run of each row is any of its job's, not the newest.
+/// Fills in the missing counts. `rows_are_runs` means that a row's run can be any run of its job, not only
+/// the newest.
 pub(super) async fn count(
     client: &JobClient,
     jobs: &mut [pb::StoredJob],
@@ -33,7 +36,7 @@ pub(super) async fn count(
     Ok(())
 }
 
-/// Of a job that runs once and was not run again by hand, its row tells all.
+/// Derives the counts from the row alone, which is possible for a one-time job that was never rerun manually.
 fn by_the_row(job: &pb::StoredJob) -> Option<pb::RunCounts> {
     let mut counts = pb::RunCounts::default();
     let Some(run) = &job.run else {
@@ -56,7 +59,7 @@ fn by_the_row(job: &pb::StoredJob) -> Option<pb::RunCounts> {
 async fn ask(client: &JobClient, id: &str) -> Result<(String, Option<pb::RunCounts>), ClientError> {
     match client.get(id).await {
         Ok(job) => Ok((id.to_owned(), job.counts)),
-        // It was forgotten since it was listed.
+        // The job was purged after it was listed.
         Err(error) if error.reason() == Some(Reason::JobNotFound) => Ok((id.to_owned(), None)),
         Err(error) => Err(error),
     }

@@ -1,4 +1,4 @@
-//! `raftsman job logs`: what happened to jobs, and what their code said; searched, and followed as it grows.
+//! `raftsman job logs`: searches and follows the job log, which holds lifecycle events and job output.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +17,13 @@ use super::target::job_or_run_id;
 use crate::client::{JobClient, JobRef};
 use crate::wire::pb;
 
-/// Show the job log: what happened, and the lines that the code of jobs wrote
+/// Show the job log: lifecycle events and output from job code
 ///
-/// Of one job, of one run, or searched through all jobs. The runs are in the order in which they
-/// ended, those that have not ended come last; the lines of a run are in the order of time.
-/// --follow goes on with each line as it comes, across a change of the leader too; without a job it
-/// begins with what comes from now on, or with --since.
+/// Shows the log of one job or one run, or searches all jobs. Runs are ordered by finish time,
+/// with unfinished runs last. The lines of a run are in chronological order.
+///
+/// --follow streams new lines, also across leader changes. Without a job, it starts from now
+/// unless you pass --since.
 ///
 /// Examples:
 ///   raftsman job logs 42.0 -f
@@ -33,46 +34,46 @@ use crate::wire::pb;
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Logs {
-    /// A job's id, such as 42.0, or a run's, such as 42.0/3; else all jobs
+    /// Job id (42.0) or run id (42.0/3). Default: all jobs
     #[arg(value_name = "JOB", value_parser = job_or_run_id)]
     job: Option<String>,
-    /// The submitter's name of the job, instead of its id
+    /// Select the job by its task id instead of its job id
     #[arg(long, value_name = "TASK_ID", conflicts_with = "job")]
     task_id: Option<String>,
-    /// Only jobs of this node group; with --task-id the one that it is of
+    /// Only jobs in this node group; with --task-id, the node group of that job
     #[arg(short = 'g', long, value_name = "GROUP", conflicts_with = "job")]
     node_group: Option<String>,
-    /// Only lines of this type; can be given many times
+    /// Only lines of this type; repeatable
     #[arg(long = "type", value_enum, ignore_case = true, value_name = "TYPE")]
     types: Vec<Type>,
-    /// Only lines of this level or above
+    /// Only lines at this level or above
     #[arg(long, value_enum, ignore_case = true, default_value = "debug")]
     level: Level,
-    /// Only lines with this in their text, in capitals or not
+    /// Only lines that contain this text (case-insensitive)
     #[arg(long, value_name = "TEXT")]
     text: Option<String>,
-    /// Only lines that tell of a failure
+    /// Only lines that report a failure
     #[arg(long, conflicts_with = "succeeded")]
     failed: bool,
-    /// Only lines that tell of no failure
+    /// Only lines that do not report a failure
     #[arg(long)]
     succeeded: bool,
-    /// Only of this TaskTracker
+    /// Only lines from this TaskTracker
     #[arg(long, value_name = "NAME")]
     tasktracker: Option<String>,
-    /// Only lines from this time on, such as 2031-04-05T06:07:08Z, or 15m for so long ago
+    /// Only lines at or after this time: 2031-04-05T06:07:08Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME")]
     since: Option<When>,
     /// Only lines before this time
     #[arg(long, value_name = "TIME", conflicts_with = "follow")]
     until: Option<When>,
-    /// The newest first, all jobs together in the order of time
+    /// Sort the lines of all jobs by time, newest first
     #[arg(long, conflicts_with = "follow")]
     newest: bool,
-    /// At most so many; 0 shows all
+    /// Maximum number of lines; 0 shows all
     #[arg(short = 'n', long, default_value_t = 0, value_name = "COUNT")]
     limit: usize,
-    /// Go on showing what is written later
+    /// Keep streaming new lines
     #[arg(short, long)]
     follow: bool,
 }
@@ -145,7 +146,8 @@ impl Logs {
             return Ok(output.print(Shape::Many, &COLUMNS, &rows(output.format, &entries))?);
         }
         let mut tail = client.tail_logs(filter.clone(), "");
-        // It says where it begins, so that nothing falls between what is kept and what comes.
+        // Start the stream before the search, so that no line is lost between the stored lines and the new
+        // ones. Its first message has the start time.
         let begun = tail.next().await?;
         let mut shown = BTreeSet::new();
         if is_of_one || self.since.is_some() {
@@ -159,12 +161,12 @@ impl Logs {
             message.entries.retain(|entry| !shown.remove(&told(entry)));
             if message.missed > 0 {
                 say(format_args!(
-                    "{} lines of all jobs were missed: this reader is too slow",
+                    "missed {} lines (counted across all jobs) because this reader is too slow",
                     message.missed
                 ));
             }
             if message.gap {
-                say("some lines were missed: the next jobtracker does not have them any more");
+                say("missed some lines after reconnecting: the new JobTracker no longer has them");
             }
             show(&mut output, &message.entries)?;
         }
@@ -222,7 +224,8 @@ fn rows(format: Format, entries: &[pb::JobLogEntry]) -> Vec<Row<Shown>> {
     (0..entries.len()).filter(is_shown).map(|at| row(&entries[at])).collect()
 }
 
-/// Of a run that ended as its runner said, the log has two lines of that: of the execution and of the run.
+/// Returns whether a line repeats its neighbor. When a runner's result ends a run, the log has two `Finished`
+/// lines: one for the execution and one for the run.
 fn says_the_same_again(entries: &[pb::JobLogEntry], at: usize) -> bool {
     let is_end = |entry: &pb::JobLogEntry| entry.r#type() == pb::JobLogType::Finished;
     let entry = &entries[at];
@@ -234,7 +237,7 @@ fn says_the_same_again(entries: &[pb::JobLogEntry], at: usize) -> bool {
     is_end(entry) && entry.execution == 0 && beside.into_iter().any(is_of_execution)
 }
 
-/// The names of the columns are shown once.
+/// Prints a batch of lines. Only the first batch has column headers.
 fn show(output: &mut Output, entries: &[pb::JobLogEntry]) -> Outcome {
     if !entries.is_empty() {
         output.print(Shape::Many, &COLUMNS, &rows(output.format, entries))?;
@@ -243,7 +246,7 @@ fn show(output: &mut Output, entries: &[pb::JobLogEntry]) -> Outcome {
     Ok(())
 }
 
-/// What makes a line the only one.
+/// Returns a key that identifies a line, to detect lines that are both in the search and in the stream.
 fn told(entry: &pb::JobLogEntry) -> Vec<u8> {
     entry.encode_to_vec()
 }

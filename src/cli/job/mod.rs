@@ -1,4 +1,4 @@
-//! `raftsman job`: submit, look, wait, stop, try again.
+//! `raftsman job`: its subcommands, and the table rows for jobs and runs that they share.
 
 mod act;
 mod bulk;
@@ -20,10 +20,10 @@ use super::json::{self, Shown};
 use super::output::{Column, Row, column, wide};
 use crate::wire::pb;
 
-/// The node group that a command means when it names none; `raftsman dev` runs a TaskTracker for it.
+/// The node group used when a command specifies none. `raftsman dev` runs a TaskTracker for it.
 pub(super) const NODE_GROUP_DEFAULT: &str = "default";
 
-/// Submit, see and steer jobs
+/// Submit, inspect and manage jobs
 #[derive(Debug, clap::Args)]
 pub(super) struct JobCommand {
     #[command(subcommand)]
@@ -85,7 +85,7 @@ const JOB_COLUMNS: [Column; 12] = [
     wide("CREATED"),
     wide("PRIORITY"),
     wide("RUNS"),
-    wide("WHY"),
+    wide("WAIT_REASON"),
 ];
 
 fn job_row(job: &pb::StoredJob) -> Row<Shown> {
@@ -122,11 +122,11 @@ const RUN_COLUMNS: [Column; 10] = [
     column("TASKTRACKER"),
     column("ENDED"),
     column("RESULT"),
-    wide("INSTANTS"),
+    wide("OCCURRENCES"),
     wide("ERROR"),
 ];
 
-/// A result in a cell is told in full by `-o json`.
+/// Results are truncated to this length in tables. `-o json` prints them in full.
 const CELL_CHARS_MAX: usize = 80;
 
 fn run_row(run: &pb::Run) -> Row<Shown> {
@@ -155,7 +155,7 @@ fn run_row(run: &pb::Run) -> Row<Shown> {
     }
 }
 
-/// A result as a cell shows it: one line, not longer than a person reads.
+/// Truncates a result for a table cell and removes its trailing whitespace.
 fn shortened(result: &[u8]) -> String {
     let text = String::from_utf8_lossy(result);
     let line: String = text.trim_end().chars().take(CELL_CHARS_MAX).collect();

@@ -14,7 +14,7 @@ use super::{JOB_COLUMNS, RUN_COLUMNS, counted, job_row, run_row};
 use crate::client::JobRef;
 use crate::wire::pb;
 
-/// Show one job, with its live or last run in -o json
+/// Show a job; -o json includes its active or last run
 ///
 /// Examples:
 ///   raftsman job get 42.0 -o json
@@ -25,24 +25,24 @@ use crate::wire::pb;
 pub(super) struct Get {
     #[command(flatten)]
     target: Target,
-    /// Write this of it to stdout byte for byte, and nothing else
-    #[arg(long, value_enum, ignore_case = true, value_name = "WHAT")]
+    /// Write only this field to stdout, as raw bytes
+    #[arg(long, value_enum, ignore_case = true, value_name = "FIELD")]
     raw: Option<Raw>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Raw {
-    /// What it was given
+    /// The job's payload
     Payload,
-    /// What its last run returned
+    /// The result of the job's last run
     Result,
 }
 
-/// List jobs, or what is in one of the queues
+/// List jobs or the contents of a queue
 ///
-/// Jobs are listed by their ids. A queue has its own order: waiting by due time, ready in the order
-/// of dispatch, executing by start, finished and dead with the newest end first; of those each row
-/// is a run.
+/// Jobs are ordered by id. With --queue, the following queues list runs in their own order:
+/// waiting by due time, ready in dispatch order, executing by start time, and finished and dead
+/// by finish time, newest first.
 ///
 /// Examples:
 ///   raftsman job list -g trade --state ready --state executing
@@ -53,29 +53,29 @@ enum Raw {
 pub(super) struct List {
     #[command(flatten)]
     filter: Filter,
-    /// The newest first; what waits and what is ready keep their order
+    /// List newest first; the waiting and ready queues keep their order
     #[arg(long)]
     newest: bool,
     #[command(flatten)]
     limit: Limit,
-    /// Whatever the asked JobTracker has, however old, also without a leader
+    /// Read from the contacted JobTracker, even without a leader; the data may be out of date
     #[arg(long)]
     stale: bool,
 }
 
-/// Which jobs, or which runs of a queue.
+/// The filters that select jobs, or runs in a queue.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Filter {
-    /// What to list, in its order; else all jobs
+    /// Queue to list. Default: all jobs
     #[arg(long, value_enum, ignore_case = true)]
     queue: Option<Queue>,
-    /// Only this job; can be given many times
+    /// Only this job; repeatable
     #[arg(long = "id", value_name = "JOB", value_parser = job_id)]
     ids: Vec<String>,
-    /// Only jobs of this node group
+    /// Only jobs in this node group
     #[arg(short = 'g', long, value_name = "GROUP")]
     node_group: Option<String>,
-    /// Only jobs in this state; can be given many times
+    /// Only jobs in this state; repeatable
     #[arg(long = "state", value_enum, ignore_case = true)]
     states: Vec<State>,
     /// Only jobs of this type
@@ -87,62 +87,62 @@ pub(super) struct Filter {
     /// Only jobs with this task id
     #[arg(long, value_name = "TASK_ID")]
     task_id: Option<String>,
-    /// Only jobs whose task id begins so
+    /// Only jobs whose task id starts with this prefix
     #[arg(long, value_name = "TEXT")]
     task_id_prefix: Option<String>,
-    /// Only jobs of this priority number or a greater one; smaller runs first
+    /// Only jobs with at least this priority number; lower numbers run first
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     priority_min: Option<i32>,
-    /// Only jobs of this priority number or a smaller one
+    /// Only jobs with at most this priority number
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     priority_max: Option<i32>,
-    /// Only what this TaskTracker executes, or executed last
+    /// Only jobs that are running, or last ran, on this TaskTracker
     #[arg(long, value_name = "NAME")]
     tasktracker: Option<String>,
-    /// Only jobs that were accepted from then on: a time such as 2031-04-05T06:07:08Z, or 15m for so long ago
+    /// Only jobs created at or after this time: 2031-04-05T06:07:08Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME")]
     created_since: Option<When>,
-    /// Only jobs that were accepted before
+    /// Only jobs created before this time
     #[arg(long, value_name = "TIME")]
     created_until: Option<When>,
-    /// Only jobs whose newest revision came from then on
+    /// Only jobs last updated at or after this time
     #[arg(long, value_name = "TIME")]
     updated_since: Option<When>,
-    /// Only jobs whose newest revision came before
+    /// Only jobs last updated before this time
     #[arg(long, value_name = "TIME")]
     updated_until: Option<When>,
-    /// Only what is, or was, due from then on
+    /// Only jobs or runs due at or after this time
     #[arg(long, value_name = "TIME")]
     due_since: Option<When>,
-    /// Only what is, or was, due before
+    /// Only jobs or runs due before this time
     #[arg(long, value_name = "TIME")]
     due_until: Option<When>,
-    /// Only what ended from then on
+    /// Only jobs or runs that finished at or after this time
     #[arg(long, value_name = "TIME")]
     ended_since: Option<When>,
-    /// Only what ended before
+    /// Only jobs or runs that finished before this time
     #[arg(long, value_name = "TIME")]
     ended_until: Option<When>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Queue {
-    /// Not due yet, or waiting for a retry
+    /// Runs that are not due yet or are waiting for a retry
     Waiting,
-    /// To be dispatched (LTS's executable queue)
+    /// Runs that are due and waiting for a TaskTracker (the executable queue in LTS)
     Ready,
-    /// On a TaskTracker
+    /// Runs that are executing on a TaskTracker
     #[value(alias = "running")]
     Executing,
-    /// Cron jobs that live
+    /// Active cron jobs
     Cron,
-    /// Repeat jobs that live
+    /// Active repeat jobs
     Repeat,
-    /// Jobs that are suspended
+    /// Suspended jobs
     Suspended,
-    /// Runs that ended
+    /// Finished runs
     Finished,
-    /// Runs that ended dead
+    /// Runs that finished as dead
     Dead,
 }
 
@@ -162,7 +162,7 @@ impl From<Queue> for pb::Queue {
 }
 
 impl Queue {
-    /// Whether its rows are runs.
+    /// Returns whether the queue contains runs rather than jobs.
     fn is_of_runs(self) -> bool {
         match self {
             Queue::Waiting | Queue::Ready | Queue::Executing | Queue::Finished | Queue::Dead => true,
@@ -171,9 +171,10 @@ impl Queue {
     }
 }
 
-/// List the ledger of a job: one fate for each planned instant
+/// Show a job's run history
 ///
-/// Of more runs than are shown it is the last ones; --newest turns them round.
+/// Every scheduled occurrence has one recorded final state. If there are more runs than the
+/// limit, the most recent ones are shown.
 ///
 /// Example:
 ///   raftsman job runs --task-id nightly -n 5
@@ -182,7 +183,7 @@ impl Queue {
 pub(super) struct Runs {
     #[command(flatten)]
     target: Target,
-    /// The newest first
+    /// List newest first
     #[arg(long)]
     newest: bool,
     #[command(flatten)]
@@ -258,7 +259,7 @@ impl List {
         let client = global.connect.client().await?;
         let (shown, limit) = (self.limit.clone(), self.limit.wanted());
         let of_runs = self.filter.queue.is_some_and(Queue::is_of_runs);
-        // Nothing else shows the counts, and they may cost a call each, which needs a leader.
+        // Only these formats show run counts, which can cost one request to the leader per job.
         let is_counted = matches!(global.output, Format::Json | Format::Jsonl | Format::Wide) && !self.stale;
         // The lookup of node groups needs a leader, which --stale must not wait for.
         let group = self.filter.node_group.clone().filter(|_| !self.stale);
@@ -300,11 +301,12 @@ impl List {
 }
 
 impl Filter {
-    /// Jobs are suspended as a whole, so that queue is a state and has no order of its own.
+    /// Returns the queue to request. Suspension applies to whole jobs, so the suspended queue is really a
+    /// state filter and has no order of its own.
     fn queue(&mut self) -> Result<pb::Queue, Failure> {
         match self.queue {
             Some(Queue::Suspended) if self.states.iter().any(|state| *state != State::Suspended) => Err(
-                Failure::usage("--state", "is of another queue: what --queue suspended lists is suspended"),
+                Failure::usage("--state", "conflicts with --queue suspended, which lists only suspended jobs"),
             ),
             Some(Queue::Suspended) => {
                 self.states = vec![State::Suspended];
@@ -314,7 +316,7 @@ impl Filter {
         }
     }
 
-    /// What is listed so; the rest is as nobody said anything.
+    /// Builds a list request with these filters and defaults for all other fields.
     pub(super) fn request(mut self) -> Result<pb::ListJobsRequest, Failure> {
         Ok(pb::ListJobsRequest {
             queue: self.queue()?.into(),
@@ -353,7 +355,8 @@ const ENTRY_COLUMNS: [Column; 13] = [
     wide("RETRIES"),
 ];
 
-/// A row of a queue of runs; an instant that has no run yet goes by its job. `now` is the cluster's time.
+/// Builds a row for a queue of runs. An occurrence that has no run yet uses its job's id. `now` is the
+/// cluster time.
 fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Shown> {
     let spec = job.spec.clone().unwrap_or_default();
     let run = job.run.clone().unwrap_or_default();

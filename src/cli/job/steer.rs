@@ -1,4 +1,5 @@
-//! `raftsman job suspend`, `resume`, `trigger` and `delete`: each says exactly what it meant.
+//! `raftsman job suspend`, `resume`, `trigger` and `delete`. Each prints the exact outcome and maps it to an
+//! exit code.
 
 use super::super::Global;
 use super::super::connect::jobs;
@@ -10,24 +11,25 @@ use super::target::Target;
 use crate::client::JobRef;
 use crate::wire::pb;
 
-/// What all of them may be told.
+/// The flags that these four commands share.
 #[derive(Debug, clap::Args)]
 struct Told {
-    /// Only if the job has this revision; see `raftsman job get`
+    /// Only act if the job is at this revision; see `raftsman job get`
     #[arg(long, value_name = "REVISION", default_value_t = 0, hide_default_value = true)]
     expected_revision: u64,
-    /// Shown in the job log
+    /// Reason to record in the job log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }
 
-/// Suspend a job: what executes finishes, nothing else of it is dispatched until it is resumed
+/// Suspend a job until it is resumed
 ///
-/// A one-shot job's run is held where it is; no instant of a cron or repeat job ripens. Submitting the
-/// job again does not revive it. Exits 6 if it had ended or was cancelled, 3 if there is no such job.
+/// Running executions finish, but nothing new is dispatched. A one-time job keeps its pending
+/// run; a cron or repeat job creates no runs. Submitting the job again does not resume it.
+/// Exits 6 if the job has finished or was cancelled, or 3 if it does not exist.
 ///
 /// Examples:
-///   raftsman job suspend 42.0 --reason 'database is moved'
+///   raftsman job suspend 42.0 --reason 'database migration'
 ///   raftsman job suspend --task-id nightly -g reports
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
@@ -38,9 +40,10 @@ pub(super) struct Suspend {
     told: Told,
 }
 
-/// Let a suspended job go on from now; what fell due meanwhile is skipped
+/// Resume a suspended job, skipping occurrences that were due while it was suspended
 ///
-/// ENDED: no instant of it comes any more. Exits 6 if it was not suspended, 3 if there is no such job.
+/// The outcome is ENDED if the schedule has no occurrences left. Exits 6 if the job is not
+/// suspended, or 3 if it does not exist.
 ///
 /// Example:
 ///   raftsman job resume --task-id nightly -g reports
@@ -53,10 +56,11 @@ pub(super) struct Resume {
     told: Told,
 }
 
-/// Run a job now, suspended or not; its schedule stays as it is
+/// Run a job now, even if it is suspended, without changing its schedule
 ///
-/// A cron or repeat job gets a run beside its instants, a finished job a new run; a one-shot job that
-/// waits runs now. Exits 6 if its only run is ready or executes already, 3 if there is no such job.
+/// A cron or repeat job gets an extra run, a finished job gets a new run, and a waiting
+/// one-time job runs immediately. Exits 6 if the job's only run is already ready or executing,
+/// or 3 if the job does not exist.
 ///
 /// Example:
 ///   raftsman job trigger --task-id nightly -g reports
@@ -69,9 +73,10 @@ pub(super) struct Trigger {
     told: Told,
 }
 
-/// Forget a job with its history; what waits is cancelled
+/// Delete a job and its history, cancelling any waiting runs
 ///
-/// Exits 6 if something of it executes (cancel it or terminate its run first), 3 if there is no such job.
+/// Exits 6 if a run is executing (cancel the job or terminate the run first), or 3 if the job
+/// does not exist.
 ///
 /// Example:
 ///   raftsman job list --state succeeded -o id | xargs -rn1 raftsman job delete
@@ -84,11 +89,11 @@ pub(super) struct Delete {
     told: Told,
 }
 
-/// What an answer says, in one row.
+/// A response, printed as one row.
 struct Answer {
     job_id: String,
     outcome: &'static str,
-    /// A run, a state or a time.
+    /// The name and value of the third column: a run, a state or a time.
     detail: (&'static str, String),
     json: Shown,
 }
@@ -109,7 +114,7 @@ impl Answer {
 }
 
 fn unknown() -> Outcome {
-    Err(Failure::NotFound("no such job is known; look for it with `raftsman job list`".into()))
+    Err(Failure::NotFound("job not found; search for it with `raftsman job list`".into()))
 }
 
 macro_rules! target {
@@ -148,7 +153,7 @@ fn suspended(outcome: pb::SuspendOutcome, job_id: &str, ended: &str) -> Outcome 
         Suspended | AlreadySuspended | Ended => Ok(()),
         CancelRequested => Err(Failure::Conflict(format!("job {job_id} was cancelled; nothing changed"))),
         AlreadyFinished => {
-            Err(Failure::Conflict(format!("job {job_id} had ended as {ended}; nothing changed")))
+            Err(Failure::Conflict(format!("job {job_id} already finished as {ended}; nothing changed")))
         }
         NotFound | Unspecified => unknown(),
     }
@@ -180,7 +185,7 @@ fn resumed(outcome: pb::ResumeOutcome, job_id: &str, ended: &str) -> Outcome {
         NotSuspended => Err(Failure::Conflict(format!("job {job_id} is not suspended; nothing changed"))),
         CancelRequested => Err(Failure::Conflict(format!("job {job_id} was cancelled; nothing changed"))),
         AlreadyFinished => {
-            Err(Failure::Conflict(format!("job {job_id} had ended as {ended}; nothing changed")))
+            Err(Failure::Conflict(format!("job {job_id} already finished as {ended}; nothing changed")))
         }
         NotFound | Unspecified => unknown(),
     }
@@ -207,8 +212,8 @@ fn triggered(outcome: pb::TriggerOutcome, run_id: &str) -> Outcome {
     use pb::TriggerOutcome::{AlreadyReady, AlreadyRunning, NotFound, Triggered, Unspecified};
     match outcome {
         Triggered => Ok(()),
-        AlreadyReady => Err(Failure::Conflict(format!("run {run_id} is ready already; nothing changed"))),
-        AlreadyRunning => Err(Failure::Conflict(format!("run {run_id} executes already; nothing changed"))),
+        AlreadyReady => Err(Failure::Conflict(format!("run {run_id} is already ready; nothing changed"))),
+        AlreadyRunning => Err(Failure::Conflict(format!("run {run_id} is already executing; nothing changed"))),
         NotFound | Unspecified => unknown(),
     }
 }
@@ -235,7 +240,8 @@ fn deleted(outcome: pb::DeleteOutcome, run_id: &str) -> Outcome {
     match outcome {
         Deleted => Ok(()),
         Executing => Err(Failure::Conflict(format!(
-            "run {run_id} executes; `raftsman job cancel` or `raftsman job terminate {run_id}` it first"
+            "run {run_id} is executing; stop it first with `raftsman job cancel` or `raftsman \
+             job terminate {run_id}`"
         ))),
         NotFound | Unspecified => unknown(),
     }

@@ -1,4 +1,4 @@
-//! `raftsman job submit`: every field of a job as a flag.
+//! `raftsman job submit`, which has a flag for every field of a job.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -22,8 +22,9 @@ use crate::wire::{duration, pb, timestamp};
 
 /// Submit a job
 ///
-/// Without a time it runs as soon as a TaskTracker of its node group has a free slot.
-/// The request is safe to repeat: give --request-id to repeat it yourself.
+/// Without a schedule, the job runs as soon as a TaskTracker in its node group has a free slot.
+/// Automatic retries of the request are idempotent. To rerun the command safely yourself, pass
+/// --request-id.
 ///
 /// Examples:
 ///   raftsman job submit echo --payload '{"hi":1}' --wait
@@ -38,121 +39,122 @@ use crate::wire::{duration, pb, timestamp};
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Submit {
-    /// What is to be run: the kind that a runner is registered for
+    /// Job kind, which selects the runner on the TaskTracker
     kind: String,
-    /// The TaskTrackers that may run it
+    /// Node group whose TaskTrackers may run the job
     #[arg(short = 'g', long, value_name = "GROUP", default_value = NODE_GROUP_DEFAULT)]
     node_group: String,
-    /// Your own name of the job, unique in its node group while the job lives; else one is made
+    /// Your own id for the job, unique among the node group's active jobs. Default: generated
     #[arg(long, value_name = "TASK_ID", allow_negative_numbers = true)]
     task_id: Option<String>,
 
-    /// The payload as text
+    /// Payload as text
     #[arg(long, value_name = "TEXT", allow_negative_numbers = true, conflicts_with = "payload_file")]
     payload: Option<String>,
-    /// The payload from a file; `-` is stdin
+    /// Read the payload from a file, or from stdin with `-`
     #[arg(long, value_name = "FILE")]
     payload_file: Option<PathBuf>,
-    /// The media type of the payload; else application/json where it is that
+    /// Media type of the payload. Default: application/json if the payload is valid JSON
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
-    /// A string parameter; can be given many times
+    /// String parameter; repeatable
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = name_and_value)]
     params: Vec<(String, String)>,
-    /// A parameter that nobody is shown but the TaskTracker that runs the job: from a file, or from the environment variable of
-    /// that name; can be given many times
+    /// Secret parameter, revealed only to the TaskTracker that runs the job. The value is read from FILE, or
+    /// from the environment variable NAME; repeatable
     #[arg(long = "secret-param", value_name = "NAME[=@FILE]", value_parser = secret_param)]
     secret_params: Vec<(String, String)>,
-    /// Smaller runs first
+    /// Priority; lower numbers run first
     #[arg(long, allow_negative_numbers = true, default_value_t = crate::domain::PRIORITY_DEFAULT)]
     priority: i32,
 
-    /// Run it at each instant of an expression; see `raftsman cron preview`
+    /// Run on this cron schedule; see `raftsman cron preview`
     #[arg(long, value_name = "EXPR", group = "schedule")]
     cron: Option<String>,
-    /// The zone of --cron (default: UTC), or of --at and --first (default: this machine's): an IANA name, or an offset such
-    /// as GMT+8
+    /// Time zone for --cron (default: UTC), or for --at and --first (default: local): an IANA name, or an
+    /// offset such as GMT+8
     #[arg(long, value_name = "ZONE", requires = "schedule")]
     tz: Option<String>,
-    /// What --cron does when the clocks change
+    /// How --cron handles daylight saving changes
     #[arg(long, value_enum, ignore_case = true, default_value_t, requires = "cron")]
     dst: Dst,
-    /// Run it every so often, such as 30s
-    #[arg(long, value_name = "SPAN", group = "schedule")]
+    /// Run repeatedly at this interval, such as 30s
+    #[arg(long, value_name = "DURATION", group = "schedule")]
     every: Option<Millis>,
-    /// How often in all with --every; else for ever
+    /// Total number of runs with --every. Default: unlimited
     #[arg(long, value_name = "COUNT", requires = "every", allow_negative_numbers = true)]
     count: Option<i64>,
-    /// The first instant with --every; else now
+    /// Time of the first run with --every. Default: now
     #[arg(long, value_name = "TIME", requires = "every")]
     first: Option<TypedTime>,
-    /// Run it once, not before this time, such as 2031-04-05T06:07:08Z
+    /// Run once at this time or later, such as 2031-04-05T06:07:08Z
     #[arg(long, value_name = "TIME", group = "schedule")]
     at: Option<TypedTime>,
-    /// Run it once, not before so long from now, such as 5m
-    #[arg(long = "in", value_name = "SPAN", group = "schedule")]
+    /// Run once after this delay, such as 5m
+    #[arg(long = "in", value_name = "DURATION", group = "schedule")]
     delay: Option<Millis>,
-    /// Let an instant run although a run of the job executes or waits for a retry
+    /// Start a run even if an earlier run of the job is executing or waiting for a retry
     #[arg(long)]
     allow_overlap: bool,
-    /// What happens to instants that were missed; catch-up=N starts N at once, so it needs --allow-overlap
-    #[arg(long, value_name = "RULE", value_parser = misfire, default_value = "run-once-late")]
+    /// Policy for missed occurrences: run-once-late, skip or catch-up=N. catch-up=N starts N runs at once, so
+    /// it requires --allow-overlap
+    #[arg(long, value_name = "POLICY", value_parser = misfire, default_value = "run-once-late")]
     misfire: Misfire,
-    /// How late an instant may be before it counts as missed
-    #[arg(long, value_name = "SPAN", default_value = "60s")]
+    /// How late an occurrence may be before it counts as missed
+    #[arg(long, value_name = "DURATION", default_value = "60s")]
     misfire_after: Millis,
 
-    /// How often it is tried again after EXECUTE_LATER or EXECUTE_EXCEPTION
+    /// Maximum number of retries after EXECUTE_LATER or EXECUTE_EXCEPTION
     #[arg(long, value_name = "COUNT", default_value_t = 0, allow_negative_numbers = true)]
     retries: i32,
-    /// The delay before a retry: 30s, or doubling from one span to another as in 1s..1h
-    #[arg(long, value_name = "SPAN[..SPAN]", value_parser = backoff, default_value = "30s")]
+    /// Delay before a retry: fixed (30s), or exponential between two bounds (1s..1h)
+    #[arg(long, value_name = "DURATION[..DURATION]", value_parser = backoff, default_value = "30s")]
     backoff: Backoff,
-    /// How much of a doubling delay chance may take off: 0 to 100
+    /// Maximum random reduction of an exponential backoff delay, from 0 to 100 percent
     #[arg(long, value_name = "PERCENT", default_value_t = 20, allow_negative_numbers = true)]
     jitter: i32,
-    /// Stop an execution after this
-    #[arg(long, value_name = "SPAN")]
+    /// Stop an execution that runs longer than this
+    #[arg(long, value_name = "DURATION")]
     timeout: Option<Millis>,
-    /// Skip a run that has not started so long after it was due
-    #[arg(long, value_name = "SPAN")]
+    /// Skip a run that has not started this long after it was due
+    #[arg(long, value_name = "DURATION")]
     start_deadline: Option<Millis>,
-    /// What to do when a live job has the same task id in the node group
+    /// Action to take if an active job in the node group has the same task id
     #[arg(long, value_enum, ignore_case = true, default_value_t)]
     on_conflict: OnConflict,
-    /// A JobClient that listens for this group hears how each run ended; see `raftsman feedback`
+    /// Deliver each run's result to a JobClient in this node group; see `raftsman feedback`
     #[arg(long, value_name = "GROUP")]
     feedback: Option<String>,
-    /// W3C trace context for the runner
+    /// W3C trace context to pass to the runner
     #[arg(long, value_name = "HEADER", env = "TRACEPARENT", hide_env_values = true)]
     traceparent: Option<String>,
 
-    /// Names this request for 24 h: repeating it with the same name gets the first answer
+    /// Idempotency key: for 24 hours, a request with the same key returns the original response
     #[arg(long, value_name = "NAME")]
     request_id: Option<String>,
-    /// Save the job in this directory if no JobTracker answers within --patience, and send what was saved there before;
-    /// exits 9 if it was saved. `raftsman fail-store` sees and sends what is saved
-    #[arg(long, value_name = "DIR", conflicts_with = "request_id")]
+    /// Use this directory as a FailStore: send previously saved jobs first, and save this job if no
+    /// JobTracker responds within --request-timeout. Exits 9 if the job was saved; see `raftsman fail-store`
+    #[arg(long, value_name = "DIRECTORY", conflicts_with = "request_id")]
     fail_store: Option<PathBuf>,
-    /// Wait until the job is final; exits 7 if it did not succeed
+    /// Wait for the job to finish; exits 7 if it does not succeed
     #[arg(long)]
     wait: bool,
-    /// How long --wait waits; else without end
-    #[arg(long, value_name = "SPAN", requires = "wait")]
+    /// Time limit for --wait. Default: no limit
+    #[arg(long, value_name = "DURATION", requires = "wait")]
     wait_timeout: Option<Millis>,
-    /// With --wait: write the result to stdout byte for byte, and nothing else
+    /// With --wait, write only the result to stdout, as raw bytes
     #[arg(long, requires = "wait")]
     raw: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum OnConflict {
-    /// The live job stays; the answer says EXISTS
+    /// Keep the existing job and report EXISTS
     #[default]
     Ignore,
-    /// The live job takes this as its next revision
+    /// Replace the existing job with a new revision
     Replace,
-    /// This is refused
+    /// Reject the submission
     Reject,
 }
 
@@ -169,24 +171,25 @@ pub(super) enum Backoff {
     Doubling(Millis, Millis),
 }
 
-/// `NAME=@FILE`, or `NAME` for the environment variable. A value itself would be seen by all who list processes.
+/// Parses `NAME=@FILE`, or `NAME` to read an environment variable. A literal value is rejected because it
+/// would be visible in the process list.
 pub(super) fn secret_param(text: &str) -> Result<(String, String), String> {
     let Some((name, from)) = text.split_once('=') else {
         let value = std::env::var(text)
-            .map_err(|_| "is no environment variable; NAME=@FILE reads a file".to_owned())?;
+            .map_err(|_| "no environment variable has this name; use NAME=@FILE to read the value from a file".to_owned())?;
         return Ok((text.into(), value));
     };
     let path = from
         .strip_prefix('@')
-        .ok_or("has its value in it, which others would see: put it into a file and give NAME=@FILE")?;
+        .ok_or("a literal value would be visible to other users; put it in a file and use NAME=@FILE")?;
     let value = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
-    // Editors end a file with a line break.
+    // Remove the trailing newline that editors add.
     let value = value.strip_suffix('\n').unwrap_or(&value);
     Ok((name.into(), value.strip_suffix('\r').unwrap_or(value).into()))
 }
 
 pub(super) fn name_and_value(text: &str) -> Result<(String, String), String> {
-    let (name, value) = text.split_once('=').ok_or("give it as NAME=VALUE")?;
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.into(), value.into()))
 }
 
@@ -198,7 +201,7 @@ pub(super) fn misfire(text: &str) -> Result<Misfire, String> {
         Some(("catch-up", count)) => {
             count.parse().map(Misfire::CatchUp).map_err(|_| "catch-up=N needs a number".into())
         }
-        None | Some(_) => Err("give run-once-late, skip, or catch-up=N".into()),
+        None | Some(_) => Err("expected run-once-late, skip or catch-up=N".into()),
     }
 }
 
@@ -217,7 +220,8 @@ impl Submit {
             return submit_or_save(global, self.into_job(payload)?, &directory, end).await;
         }
         let request_id = self.request_id.take();
-        // A request that is repeated by its name must be the same, so a task id is not made up anew.
+        // A retry with the same request id must be identical, so the task id defaults to the request id
+        // instead of a random value.
         self.task_id = self.task_id.take().or_else(|| request_id.clone());
         let request_id = request_id.unwrap_or_else(fresh_name);
         let job = self.into_job(payload)?;
@@ -255,8 +259,8 @@ impl Submit {
             return Ok(text.into());
         }
         let Some(path) = self.payload_file.take() else { return Ok(Bytes::new()) };
-        // One byte more than is allowed tells that there is too much, however much more there is.
-        let at_most = u64::try_from(limits::PAYLOAD_BYTES_MAX + 1).expect("1 MiB fits");
+        // Reading one byte past the limit detects an oversized payload without reading all of it.
+        let at_most = u64::try_from(limits::PAYLOAD_BYTES_MAX + 1).expect("1 MiB fits in a u64");
         let mut bytes = Vec::new();
         let read = match path.as_os_str() == "-" {
             true => std::io::stdin().lock().take(at_most).read_to_end(&mut bytes),
@@ -362,7 +366,7 @@ fn explain_schedule(schedule: Option<&pb::job::Schedule>, outcome: &str) {
     }
 }
 
-/// What became of a submit.
+/// The outcome of a submission, as it is printed.
 struct Submitted<'a> {
     job_id: &'a str,
     task_id: &'a str,
@@ -392,7 +396,8 @@ impl Submitted<'_> {
     }
 }
 
-/// With a FailStore: behind what it holds already, and into it if nobody answers.
+/// Submits through a FailStore: the job is sent after any previously saved jobs, and is saved if no
+/// JobTracker responds.
 async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Option<End<'_>>) -> Outcome {
     let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
     let client = global.connect.saving_client(directory)?;
@@ -425,12 +430,13 @@ async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Op
     }
     let shown = directory.display();
     say(format!(
-        "the cluster is unreachable or busy: saved in {shown}; the next submit with it, or `raftsman fail-store replay {shown}`, sends it"
+        "the cluster is unreachable or busy, so the job was saved in {shown}; the next submit \
+         with this FailStore, or `raftsman fail-store replay {shown}`, will send it"
     ));
     Err(Failure::SavedLocally)
 }
 
-/// The refusal of the only job of a batch is the failure of the command.
+/// Converts the rejection of the batch's only job into the command's failure.
 fn refused(refusal: pb::Refusal) -> Failure {
     use crate::client::ClientError;
     use crate::domain::FieldError;
@@ -463,14 +469,14 @@ mod tests {
 
     fn refused(line: &[&str]) -> String {
         let line = ["submit"].iter().chain(line);
-        let error = Line::try_parse_from(line).err().expect("must be refused").to_string();
+        let error = Line::try_parse_from(line).err().expect("the command line is invalid").to_string();
         error.lines().next().unwrap_or_default().to_owned()
     }
 
     #[test]
     fn what_is_not_said_has_the_defaults_of_the_domain() {
         let received = Timestamp::from_millis(1_000);
-        let said = crate::wire::parse_job(job(&["echo", "--task-id", "t"]), received).expect("is right");
+        let said = crate::wire::parse_job(job(&["echo", "--task-id", "t"]), received).expect("the job is valid");
         let group = crate::domain::NodeGroup::new(NODE_GROUP_DEFAULT).unwrap();
         let (task, kind) =
             (crate::domain::TaskId::new("t").unwrap(), crate::domain::Kind::new("echo").unwrap());
@@ -520,7 +526,7 @@ mod tests {
             "shop",
         ];
         let received = Timestamp::from_millis(1_000);
-        let spec = crate::wire::parse_job(job(&line), received).expect("is right");
+        let spec = crate::wire::parse_job(job(&line), received).expect("the job is valid");
         expect_test::expect![[r#"
             JobSpec {
                 task_id: t1,
@@ -620,7 +626,7 @@ mod tests {
         assert_eq!(job(&["k", "--payload", "df -h"]).content_type, "");
         std::fs::write(file.path(), vec![0; limits::PAYLOAD_BYTES_MAX + 1]).unwrap();
         let mut large = Line::try_parse_from(["submit", "k", "--payload-file", path]).unwrap().submit;
-        let failure = large.take_payload().expect_err("is too large");
+        let failure = large.take_payload().expect_err("the payload is too large");
         assert!(
             failure.message().contains("--payload-file: is larger than 1048576 bytes"),
             "{}",
@@ -639,10 +645,10 @@ mod tests {
         ];
         let told: Vec<String> = lines.iter().map(|line| refused(line)).collect();
         expect_test::expect![[r#"
-            error: invalid value 'novalue' for '--param <NAME=VALUE>': give it as NAME=VALUE
-            error: invalid value 'sometimes' for '--misfire <RULE>': give run-once-late, skip, or catch-up=N
-            error: invalid value 'soon' for '--backoff <SPAN[..SPAN]>': "soon" is not a span such as 250ms, 10s, 5m, 2h or 7d
-            error: invalid value 'tomorrow' for '--at <TIME>': "tomorrow" is not an RFC 3339 time such as 2031-04-05T06:07:08Z, or 2031-04-05T06:07 in the time zone of this machine
+            error: invalid value 'novalue' for '--param <NAME=VALUE>': expected NAME=VALUE
+            error: invalid value 'sometimes' for '--misfire <POLICY>': expected run-once-late, skip or catch-up=N
+            error: invalid value 'soon' for '--backoff <DURATION[..DURATION]>': "soon" is not a span such as 250ms, 10s, 5m, 2h or 7d
+            error: invalid value 'tomorrow' for '--at <TIME>': "tomorrow" is not an RFC 3339 time such as 2031-04-05T06:07:08Z, or 2031-04-05T06:07 in the local time zone
             error: invalid value 'merge' for '--on-conflict <ON_CONFLICT>'"#]].assert_eq(&told.join("\n"));
     }
 }

@@ -1,4 +1,4 @@
-//! Which job a verb is about: by its id, or by its task id and node group.
+//! The arguments that select a job, either by job id or by task id and node group.
 
 use clap::ArgGroup;
 
@@ -7,38 +7,38 @@ use super::NODE_GROUP_DEFAULT;
 use crate::client::{JobClient, JobRef};
 use crate::domain::{JobId, RunId};
 
-/// Which job: by the id that the cluster gave, or by the name that its submitter gave.
+/// Selects a job by the id that the cluster assigned, or by the task id that its submitter chose.
 #[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
 #[command(group = one_of(["job", "task_id"]))]
 pub(super) struct Target {
-    /// The job's id, such as 42.0
+    /// Job id, such as 42.0
     #[arg(value_name = "JOB", value_parser = job_id)]
     job: Option<String>,
     #[command(flatten)]
     task: Task,
 }
 
-/// Which job, or which run of it.
+/// Selects a job or one of its runs.
 #[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
 #[command(group = one_of(["job", "task_id"]))]
 pub(super) struct RunTarget {
-    /// A job's id such as 42.0, or a run's such as 42.0/3
+    /// Job id (42.0) or run id (42.0/3)
     #[arg(value_name = "JOB|RUN", value_parser = job_or_run_id)]
     job: Option<String>,
     #[command(flatten)]
     task: Task,
 }
 
-/// A job by the name that its submitter gave: that is unique in its node group.
+/// Selects a job by its task id, which is unique within a node group.
 #[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
 struct Task {
-    /// The submitter's name of the job, instead of its id
+    /// Select the job by its task id instead of its job id
     #[arg(long, value_name = "TASK_ID", allow_negative_numbers = true)]
     task_id: Option<String>,
-    /// The node group of the task id
+    /// Node group in which to look up --task-id
     #[arg(short = 'g', long, value_name = "GROUP", default_value = NODE_GROUP_DEFAULT, conflicts_with = "job")]
     node_group: String,
 }
@@ -63,7 +63,7 @@ impl Target {
 }
 
 impl RunTarget {
-    /// The id of the job or of the run.
+    /// Returns the job id or run id, looking up the task id if necessary.
     pub(super) async fn id(&self, client: &JobClient) -> Result<String, Failure> {
         match self.task.job_ref(self.job.as_ref()) {
             JobRef::Id(id) => Ok(id),
@@ -72,23 +72,23 @@ impl RunTarget {
     }
 }
 
-/// An id as it was typed.
+/// Validates a job id and returns it unchanged.
 ///
 /// # Errors
-/// What to write for the name of a job, or for its run.
+/// Returns a hint if `text` is a run id or looks like a task id.
 pub(super) fn job_id(text: &str) -> Result<String, String> {
     match text.parse::<RunId>() {
-        Ok(run) => Err(format!("it is a run; its job is {}", run.job)),
+        Ok(run) => Err(format!("this is a run id; its job is {}", run.job)),
         Err(_) => job_or_run_id(text),
     }
 }
 
-/// The same for what takes either.
+/// Like [`job_id`], but also accepts a run id.
 pub(super) fn job_or_run_id(text: &str) -> Result<String, String> {
     if text.parse::<JobId>().is_ok() || text.parse::<RunId>().is_ok() {
         return Ok(text.to_owned());
     }
-    Err("it is not an id such as 42.0; the name that you gave a job goes with --task-id, its node group with -g".into())
+    Err("expected an id such as 42.0; to select a job by its task id, use --task-id and -g".into())
 }
 
 #[cfg(test)]
@@ -114,7 +114,7 @@ mod tests {
         assert_eq!(target("--task-id ship-1"), Ok(JobRef::task("default", "ship-1")));
         assert_eq!(target("--task-id ship-1 -g trade"), Ok(JobRef::task("trade", "ship-1")));
         for (wrong, told) in [
-            ("nightly", "goes with --task-id"),
+            ("nightly", "use --task-id"),
             ("42.0/3", "its job is 42.0"),
             ("42.0 --task-id ship-1", "cannot be used with"),
             ("42.0 -g trade", "cannot be used with"),

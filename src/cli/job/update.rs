@@ -1,4 +1,5 @@
-//! `raftsman job update`: changes what was submitted, for all that was not dispatched yet.
+//! `raftsman job update`: changes an active job. The change applies to every run that has not been dispatched
+//! yet.
 
 use super::super::Global;
 use super::super::connect::{jobs, named};
@@ -14,14 +15,15 @@ use crate::domain::{DstRule, Millis};
 use crate::wire::{duration, pb, timestamp};
 use bytes::Bytes;
 
-/// Change a live job: its next revision
+/// Update an active job, creating a new revision
 ///
-/// What was not dispatched takes it in place; what executes keeps its own revision, and a retry takes
-/// the newest. A schedule that changes goes on from now. The type of a job stays: submit it again
-/// with --on-conflict replace to change that. Exits 6 on a conflict, 3 if there is no such job.
+/// The change applies to runs that have not been dispatched. Running executions keep their
+/// revision, and retries use the newest one. A changed schedule takes effect from now. To
+/// change the job type, submit the job again with --on-conflict replace. Exits 6 on a conflict,
+/// or 3 if the job does not exist.
 ///
 /// Examples:
-///   raftsman job update 42.0 --priority 1 --revision 1
+///   raftsman job update 42.0 --priority 1 --expected-revision 1
 ///   raftsman job update --task-id nightly -g reports --cron '0 30 2 * * ?'
 ///   raftsman job update 42.0 --clear-params --timeout none --reason 'new source'
 #[derive(Debug, clap::Args)]
@@ -29,97 +31,103 @@ use bytes::Bytes;
 pub(super) struct Update {
     #[command(flatten)]
     target: Target,
-    /// Change nothing unless the job is at this revision
-    #[arg(long, value_name = "REVISION", default_value_t = 0, hide_default_value = true)]
+    /// Update only if the job is at this revision
+    #[arg(
+        long = "expected-revision",
+        alias = "revision",
+        value_name = "REVISION",
+        default_value_t = 0,
+        hide_default_value = true
+    )]
     revision: u64,
-    /// Shown in the job log
+    /// Reason to record in the job log
     #[arg(long, default_value = "")]
     reason: String,
 
-    /// Move it to another node group, where its task id must be free
+    /// Move the job to another node group, where its task id must be unused
     #[arg(long, value_name = "GROUP")]
     move_to: Option<String>,
-    /// What is to be run
+    /// Job kind, which selects the runner on the TaskTracker
     #[arg(long, value_name = "KIND")]
     kind: Option<String>,
-    /// The payload as text
+    /// Payload as text
     #[arg(long, value_name = "TEXT", allow_negative_numbers = true)]
     payload: Option<String>,
-    /// The media type of the payload
+    /// Media type of the payload
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
-    /// A string parameter; can be given many times, and those that are not given are gone
+    /// String parameter; repeatable. Replaces all existing parameters
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = name_and_value)]
     params: Vec<(String, String)>,
-    /// It has no parameters any more
+    /// Remove all parameters
     #[arg(long, conflicts_with = "params")]
     clear_params: bool,
-    /// A parameter that nobody is shown but the TaskTracker that runs the job, from a file or the environment; those that are
-    /// not given are gone
+    /// Secret parameter, read from FILE or from the environment variable NAME and revealed only to the
+    /// TaskTracker that runs the job. Replaces all existing secret parameters
     #[arg(long = "secret-param", value_name = "NAME[=@FILE]", value_parser = secret_param)]
     secret_params: Vec<(String, String)>,
-    /// It has no secret parameters any more
+    /// Remove all secret parameters
     #[arg(long, conflicts_with = "secret_params")]
     clear_secret_params: bool,
-    /// Smaller runs first
+    /// Priority; lower numbers run first
     #[arg(long, allow_negative_numbers = true)]
     priority: Option<i32>,
 
-    /// Of a cron job: the expression
+    /// Cron jobs: the cron expression
     #[arg(long, value_name = "EXPR", conflicts_with_all = ["every", "count", "first", "at", "delay"])]
     cron: Option<String>,
-    /// The zone of a cron job, or of --at and --first: an IANA name, or an offset such as GMT+8
+    /// Time zone of a cron job, or for --at and --first: an IANA name, or an offset such as GMT+8
     #[arg(long, value_name = "ZONE", conflicts_with = "delay")]
     tz: Option<String>,
-    /// Of a cron job: what it does when the clocks change
+    /// Cron jobs: how to handle daylight saving changes
     #[arg(long, value_enum, ignore_case = true, conflicts_with_all = ["every", "count", "first", "at", "delay"])]
     dst: Option<Dst>,
-    /// Of a repeat job: the interval, such as 30s; it counts from the last instant
-    #[arg(long, value_name = "SPAN", conflicts_with_all = ["at", "delay"])]
+    /// Repeat jobs: the interval, such as 30s, counted from the last occurrence
+    #[arg(long, value_name = "DURATION", conflicts_with_all = ["at", "delay"])]
     every: Option<Millis>,
-    /// Of a repeat job: how often in all, or -1 for ever
+    /// Repeat jobs: the total number of runs, or -1 for unlimited
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true, conflicts_with_all = ["at", "delay"])]
     count: Option<i64>,
-    /// Of a repeat job: the next instant
+    /// Repeat jobs: the time of the next run
     #[arg(long, value_name = "TIME", conflicts_with_all = ["at", "delay"])]
     first: Option<TypedTime>,
-    /// Of a job with a trigger time: not before this time
+    /// Trigger-time jobs: run at this time or later
     #[arg(long, value_name = "TIME", conflicts_with = "delay")]
     at: Option<TypedTime>,
-    /// Of a job with a trigger time: not before so long from now
-    #[arg(long = "in", value_name = "SPAN")]
+    /// Trigger-time jobs: run after this delay from now
+    #[arg(long = "in", value_name = "DURATION")]
     delay: Option<Millis>,
 
-    /// Whether an instant may run although a run of the job executes or waits for a retry
+    /// Whether a run may start while an earlier run of the job is executing or waiting for a retry
     #[arg(long, value_name = "BOOL")]
     allow_overlap: Option<bool>,
-    /// What happens to instants that were missed: run-once-late, skip, or catch-up=N
-    #[arg(long, value_name = "RULE", value_parser = misfire)]
+    /// Policy for missed occurrences: run-once-late, skip or catch-up=N
+    #[arg(long, value_name = "POLICY", value_parser = misfire)]
     misfire: Option<Misfire>,
-    /// How late an instant may be before it counts as missed
-    #[arg(long, value_name = "SPAN")]
+    /// How late an occurrence may be before it counts as missed
+    #[arg(long, value_name = "DURATION")]
     misfire_after: Option<Millis>,
-    /// How often it is tried again
+    /// Maximum number of retries
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     retries: Option<i32>,
-    /// The delay before a retry: 30s, or doubling from one span to another as in 1s..1h
-    #[arg(long, value_name = "SPAN[..SPAN]", value_parser = backoff)]
+    /// Delay before a retry: fixed (30s), or exponential between two bounds (1s..1h)
+    #[arg(long, value_name = "DURATION[..DURATION]", value_parser = backoff)]
     backoff: Option<Backoff>,
-    /// Stop an execution after this, or `none`
-    #[arg(long, value_name = "SPAN|none", value_parser = span_or_none)]
+    /// Stop an execution that runs longer than this; `none` removes the limit
+    #[arg(long, value_name = "DURATION|none", value_parser = span_or_none)]
     timeout: Option<Span>,
-    /// Skip a run that has not started so long after it was due, or `none`
-    #[arg(long, value_name = "SPAN|none", value_parser = span_or_none)]
+    /// Skip a run that has not started this long after it was due; `none` removes the deadline
+    #[arg(long, value_name = "DURATION|none", value_parser = span_or_none)]
     start_deadline: Option<Span>,
-    /// A JobClient that listens for this group hears how each run ended; see `raftsman feedback`
+    /// Deliver each run's result to a JobClient in this node group; see `raftsman feedback`
     #[arg(long, value_name = "GROUP")]
     feedback: Option<String>,
-    /// Nobody hears how its runs end
+    /// Stop delivering run results to JobClients
     #[arg(long, conflicts_with = "feedback")]
     no_feedback: bool,
 }
 
-/// A span, or that there is none.
+/// A duration, or `none` to remove one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Span {
     None,
@@ -189,7 +197,7 @@ impl Update {
         let changes_cron = self.cron.is_some();
         let changes = self.changes()?;
         if changes.paths.is_empty() {
-            return Err(Failure::usage("--priority", "or another field is missing; see --help for all"));
+            return Err(Failure::usage("--priority", "or another field to change is required; see --help"));
         }
         let client = global.connect.client().await?;
         let request = pb::UpdateRequest {
@@ -300,15 +308,15 @@ fn updated(answer: &pb::UpdateResponse) -> Outcome {
             Err(Failure::Conflict(format!("job {job} is at revision {}; nothing changed", answer.revision)))
         }
         pb::UpdateOutcome::AlreadyFinished => Err(Failure::Conflict(format!(
-            "job {job} had ended as {}; nothing changed",
+            "job {job} already finished as {}; nothing changed",
             job_state(answer.finished_as())
         ))),
         pb::UpdateOutcome::KeyTaken => Err(Failure::Conflict(format!(
-            "live job {} has this task id in the other node group; nothing changed",
+            "active job {} already has this task id in the target node group; nothing changed",
             answer.holder_job_id
         ))),
         pb::UpdateOutcome::NotFound | pb::UpdateOutcome::Unspecified => {
-            Err(Failure::NotFound("no such job is known; look for it with `raftsman job list`".into()))
+            Err(Failure::NotFound("job not found; search for it with `raftsman job list`".into()))
         }
     }
 }
@@ -331,7 +339,7 @@ mod tests {
             .unwrap_or_else(|error| panic!("{error}"))
             .update
             .changes()
-            .expect("it is valid")
+            .expect("the changes are valid")
     }
 
     #[test]
@@ -339,7 +347,7 @@ mod tests {
         let told = changes("42.0 --tz Asia/Shanghai --cron @daily --timeout none --clear-params --retries 3");
         let paths = ["params", "cron.expression", "cron.time_zone", "retry.retries_max", "run_timeout"];
         assert_eq!(told.paths, paths);
-        let Some(pb::job::Schedule::Cron(cron)) = told.job.schedule else { panic!("it is a cron") };
+        let Some(pb::job::Schedule::Cron(cron)) = told.job.schedule else { panic!("expected a cron schedule") };
         assert_eq!((cron.expression.as_str(), cron.time_zone.as_str()), ("@daily", "Asia/Shanghai"));
         assert!(told.job.params.is_empty() && told.job.run_timeout.is_none());
         let told = changes("42.0 --feedback shop");

@@ -1,4 +1,4 @@
-//! `raftsman job wait`: until a job or a run is final. The exit code says how it ended.
+//! `raftsman job wait`: waits for a job or run to finish, and reports its final state in the exit code.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::client::{ClientError, JobClient};
 use crate::domain::Millis;
 use crate::wire::{Reason, pb};
 
-/// Wait until a job or a run is final; exits 7 if it did not succeed
+/// Wait for a job or run to finish; exits 7 if it does not succeed
 ///
 /// Examples:
 ///   raftsman job wait 42.0 --timeout 5m
@@ -23,10 +23,10 @@ use crate::wire::{Reason, pb};
 pub(super) struct Wait {
     #[command(flatten)]
     target: RunTarget,
-    /// How long to wait; else without end. Exits 4 when it was not enough
-    #[arg(long, value_name = "SPAN")]
+    /// Time limit; exits 4 if it is exceeded. Default: no limit
+    #[arg(long, value_name = "DURATION")]
     timeout: Option<Millis>,
-    /// Write the result to stdout byte for byte, and nothing else
+    /// Write only the result to stdout, as raw bytes
     #[arg(long)]
     raw: bool,
 }
@@ -39,19 +39,19 @@ impl Wait {
     }
 }
 
-/// Whoever waits for so long wants to know why.
+/// After this long, the command prints why the job is still waiting.
 const WHY_AFTER: Duration = Duration::from_secs(3);
 
-/// How the end of something is waited for and shown.
+/// Waits for a job or run to finish and prints its result.
 pub(super) struct End<'a> {
     pub(super) global: &'a Global,
     pub(super) timeout: Option<Millis>,
-    /// Only the result, as it is.
+    /// Whether to print only the raw bytes of the result.
     pub(super) raw: bool,
 }
 
 impl End<'_> {
-    /// Waits, shows how it ended, and fails if that was not success.
+    /// Waits for `id` to finish, prints its final state, and fails unless it succeeded.
     pub(super) async fn of(self, client: &JobClient, id: &str) -> Outcome {
         let why = async {
             tokio::time::sleep(WHY_AFTER).await;
@@ -62,7 +62,7 @@ impl End<'_> {
             ended = client.wait(id, self.timeout.map(Into::into)) => ended,
             never = why => never,
             _ = tokio::signal::ctrl_c() => {
-                say(format_args!("{}", self.goes_on(id, "is not waited for any more")));
+                say(format_args!("{}", self.goes_on(id, "is no longer being waited for")));
                 return Err(Failure::Interrupted);
             }
         };
@@ -75,7 +75,7 @@ impl End<'_> {
             let run = ended.run.unwrap_or_default();
             write_raw(&run.result)?;
             if !succeeded {
-                say(format_args!("{id} ended as {}: {}", json::run_state(run.state()), run.error));
+                say(format_args!("{id} finished as {}: {}", json::run_state(run.state()), run.error));
             }
         } else {
             let columns =
@@ -85,7 +85,8 @@ impl End<'_> {
         if succeeded { Ok(()) } else { Err(Failure::Unsuccessful) }
     }
 
-    /// Whoever took a wait that failed for a job that was not done would submit it twice.
+    /// Explains that only the wait failed. A user who mistook this for a failed submission would submit the
+    /// job twice.
     fn not_seen(&self, id: &str, error: ClientError) -> Failure {
         let (ClientError::Refused(fault) | ClientError::NotDone(fault) | ClientError::Unknown(fault)) =
             &error
@@ -93,9 +94,9 @@ impl End<'_> {
             return error.into();
         };
         let why = match (fault.reason, self.timeout) {
-            (Reason::DeadlineExceeded, Some(timeout)) => format!("has not ended within {timeout}"),
+            (Reason::DeadlineExceeded, Some(timeout)) => format!("did not finish within {timeout}"),
             (reason, _) if reason.exit_code() == 4 => {
-                format!("cannot be asked about: {} [{reason}]", fault.message)
+                format!("could not be queried: {} [{reason}]", fault.message)
             }
             _ => return error.into(),
         };
@@ -104,16 +105,17 @@ impl End<'_> {
 
     fn goes_on(&self, id: &str, why: &str) -> String {
         let command = self.global.next(format_args!("job wait {id}"));
-        format!("{id} {why}\n  It goes on: do not submit it again, but wait for it with `{command}`")
+        format!("{id} {why}\n  The job is still submitted. Do not submit it again; wait for it with \
+         `{command}`")
     }
 }
 
-/// Tells what stands between a job and its next execution; nothing if it executes or nobody answers.
+/// Prints why the job is waiting. Prints nothing if it is executing or the lookup fails.
 async fn say_why(client: &JobClient, id: &str) {
     let job = id.split('/').next().unwrap_or(id);
     let why = client.get(job).await.map(|job| job.why_waiting).unwrap_or_default();
     if !why.is_empty() {
-        say(format_args!("{id} waits: {why}"));
+        say(format_args!("{id} is waiting: {why}"));
     }
 }
 
@@ -170,22 +172,22 @@ mod tests {
     #[test]
     fn a_wait_that_fails_says_that_the_job_goes_on_and_how_to_wait_for_it() {
         let line = ["raftsman", "--addr", "n1:5870", "job", "list"];
-        let global = super::super::super::Cli::try_parse_from(line).expect("it is right").global;
+        let global = super::super::super::Cli::try_parse_from(line).expect("the command line is valid").global;
         let end = End { global: &global, timeout: Some(Millis::from_secs(1)), raw: false };
         let told = |reason| {
             let failure =
-                end.not_seen("42.0", ClientError::NotDone(Fault::not_applied(reason, "nobody leads")));
+                end.not_seen("42.0", ClientError::NotDone(Fault::not_applied(reason, "no leader")));
             (failure.exit_code(), failure.message())
         };
         let (codes, texts): (Vec<u8>, Vec<String>) =
             [Reason::DeadlineExceeded, Reason::NoLeader, Reason::JobNotFound].map(told).into_iter().unzip();
         assert_eq!(codes, [4, 4, 3]);
         expect_test::expect![[r#"
-            error: 42.0 has not ended within 1s
-              It goes on: do not submit it again, but wait for it with `raftsman job wait 42.0 --addr n1:5870`
-            error: 42.0 cannot be asked about: nobody leads [NO_LEADER]
-              It goes on: do not submit it again, but wait for it with `raftsman job wait 42.0 --addr n1:5870`
-            error: nothing was done: nobody leads [JOB_NOT_FOUND]
+            error: 42.0 did not finish within 1s
+              The job is still submitted. Do not submit it again; wait for it with `raftsman job wait 42.0 --addr n1:5870`
+            error: 42.0 could not be queried: no leader [NO_LEADER]
+              The job is still submitted. Do not submit it again; wait for it with `raftsman job wait 42.0 --addr n1:5870`
+            error: request not applied: no leader [JOB_NOT_FOUND]
               Look for it with `raftsman job list`; `raftsman cluster limits` shows both limits.
         "#]]
         .assert_eq(&texts.concat());

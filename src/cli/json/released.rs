@@ -1,4 +1,5 @@
-//! What was released otherwise than the HTTP API has it. Nothing is added to [`RELEASED`]: what is new has one name.
+//! Keeps the CLI's JSON compatible with released output where that differs from the HTTP API. Do not add to
+//! [`COMPAT_RULES`]: new fields have the same name in both.
 
 use std::collections::BTreeMap;
 
@@ -7,34 +8,34 @@ use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 use super::Shown;
 use crate::wire::json::{BASE64, Json, Object, base64};
 
-/// A difference. Names are those of the protos unless it says otherwise.
+/// One difference from the HTTP API. Field names are the protobuf names unless noted.
 #[derive(Clone, Copy, Debug)]
 enum Was {
-    /// These words are in lower case.
+    /// These enum values are printed in lower case.
     Lower(&'static [&'static str]),
-    /// These texts are told though they are empty.
+    /// These string fields are printed even when empty.
     Texts(&'static [&'static str]),
-    /// Told as this JSON where it is absent.
+    /// If the field is absent, this JSON value is printed.
     Told(&'static str, &'static str),
-    /// Numbers that are 0 and empty lists are not known, and left out.
+    /// Zeros and empty lists mean "unknown" and are omitted.
     Known,
-    /// Told only with another one.
+    /// The first field is printed only if the second is present.
     With(&'static str, &'static str),
-    /// Bytes are text, whatever they hold.
+    /// These bytes are printed as a string, even if they contain JSON.
     Text(&'static str),
-    /// Has another name, since its own means something else.
+    /// The field is printed under the second name, because its own name has another meaning.
     Renamed(&'static str, &'static str),
-    /// There under another name too.
+    /// The field is also printed under the second name.
     Also(&'static str, &'static str),
-    /// This field of another one stands beside it too.
+    /// The second field, nested in the first, is also printed at the top level.
     Lifted(&'static str, &'static str),
-    /// All its fields stand beside it too, but for names that are taken.
+    /// All fields nested in this one are also printed at the top level, unless their names are taken.
     Spread(&'static str),
 }
 
 use Was::{Also, Known, Lifted, Lower, Renamed, Spread, Text, Texts, Told, With};
 
-/// By message. The order counts.
+/// The rules for each message. They are applied in order.
 const RELEASED: &[(&str, &[Was])] = &[
     ("Alarm", &[Lower(&["severity"]), Texts(&["id", "severity", "subject", "text", "unit"])]),
     ("AlarmTarget", &[Texts(&["kind"])]),
@@ -79,7 +80,7 @@ const RELEASED: &[(&str, &[Was])] = &[
     ),
 ];
 
-/// A message as `wire::json` wrote it, with the names and words that programs know.
+/// Applies the compatibility rules to a message that `wire::json` has serialized.
 pub(super) fn as_released(message: &DynamicMessage, written: Object) -> Shown {
     let inner = |(name, json): (String, Json)| {
         let json = match message.get_field_by_name(&name) {
@@ -123,7 +124,7 @@ impl Was {
                 }
             }
             Told(name, json) => {
-                let json = || serde_json::from_str::<serde_json::Value>(json).expect("a test reads them all");
+                let json = || serde_json::from_str::<serde_json::Value>(json).expect("a test parses every default");
                 members.entry(name.into()).or_insert_with(|| json().into());
             }
             Known => members.retain(|_, json| !is_nothing(json)),
@@ -174,7 +175,7 @@ fn is_nothing(json: &Json) -> bool {
     }
 }
 
-/// What is no text is told by its length, with its bytes beside it.
+/// Prints bytes as a string. Invalid UTF-8 is printed as its length and its base64 encoding instead.
 fn as_text(name: &str, given: &[u8], members: &mut BTreeMap<String, Json>) {
     let exact = format!("{name}{BASE64}");
     members.remove(name);
