@@ -1,4 +1,5 @@
-//! The answers of `GET /v1/jobs` and `GET /v1/jobs/{job}`: an array of jobs, a job, or several of either.
+//! Parses the responses of Dkron's `GET /v1/jobs` and `GET /v1/jobs/{job}`. A file may contain an array of
+//! jobs, one job, or several of either.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,11 +8,11 @@ use serde_json::{Deserializer, Map, Value};
 
 use crate::import::snake;
 
-/// What Dkron computes, and what stands there twice.
+/// Fields that Dkron computes, or that duplicate another field. They are not reported as unknown.
 const COMPUTED: [&str; 7] =
     ["id", "success_count", "error_count", "last_success", "last_error", "status", "next"];
 
-/// One job of Dkron, as its API names the fields.
+/// A Dkron job, with the field names of Dkron's API.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Job {
     pub(super) name: String,
@@ -32,24 +33,24 @@ pub struct Job {
     pub(super) owner_email: String,
     pub(super) starts_at: String,
     pub(super) expires_at: String,
-    /// When it was to run next.
+    /// The time of the next scheduled run.
     pub(super) next: String,
-    /// When it last succeeded and last failed.
+    /// The times of the last success and the last failure.
     pub(super) last_runs: [String; 2],
     pub(super) processors: Vec<String>,
-    /// Fields that this version does not know, and that say something.
+    /// The names of unknown fields that have a non-empty value.
     pub(super) others: Vec<String>,
-    /// What is wrong with it.
+    /// One message for each invalid field.
     pub(super) wrong: Vec<String>,
 }
 
 /// A file's name and its jobs.
 pub type JobsOfFile = (Arc<str>, Vec<Job>);
 
-/// The jobs of a file.
+/// Parses the jobs in a file.
 ///
 /// # Errors
-/// If it is not JSON, or not of jobs.
+/// Fails if `text` is not JSON or contains something other than jobs.
 pub fn read(text: &str) -> Result<Vec<Job>, String> {
     let mut jobs = Vec::new();
     for value in Deserializer::from_str(text).into_iter::<Value>() {
@@ -66,7 +67,7 @@ pub fn read(text: &str) -> Result<Vec<Job>, String> {
                 _ => {
                     let number = jobs.len() + 1;
                     return Err(format!(
-                        "is JSON, but not the answer of GET /v1/jobs: entry {number} has no name"
+                        "is JSON, but not a response of GET /v1/jobs: entry {number} has no name"
                     ));
                 }
             }
@@ -77,7 +78,7 @@ pub fn read(text: &str) -> Result<Vec<Job>, String> {
 
 impl Job {
     fn read(object: Map<String, Value>) -> Job {
-        // Go's structs are also printed with their own names: `ExecutorConfig`, `DisplayName`.
+        // Also accept the field names of Dkron's Go structs, such as `ExecutorConfig` and `DisplayName`.
         let key = |key: String| snake(&key).replace("display_name", "displayname");
         let object = object.into_iter().map(|(name, value)| (key(name), value)).collect();
         let mut fields = Fields { object, wrong: Vec::new() };
@@ -118,7 +119,7 @@ impl Job {
     }
 }
 
-/// Takes fields out; what is left over nobody asked for.
+/// Removes fields from an object as they are read, so that only unknown fields remain.
 struct Fields {
     object: Map<String, Value>,
     wrong: Vec<String>,
@@ -128,7 +129,7 @@ impl Fields {
     fn text(&mut self, name: &str) -> String {
         let value = self.object.remove(name).unwrap_or_default();
         text(&value).unwrap_or_else(|| {
-            self.wrong.push(format!("{name} is {value}, which is no text"));
+            self.wrong.push(format!("{name} is {value}; expected a string"));
             String::new()
         })
     }
@@ -138,7 +139,7 @@ impl Fields {
             "true" | "1" | "yes" => true,
             "false" | "0" | "no" | "" => false,
             other => {
-                self.wrong.push(format!("{name} is {other:?}, neither true nor false"));
+                self.wrong.push(format!("{name} is {other:?}; expected true or false"));
                 false
             }
         }
@@ -167,13 +168,13 @@ impl Fields {
             }
             None | Some(Value::Null) => BTreeMap::new(),
             Some(other) => {
-                self.wrong.push(format!("{name} is {other}, which is no object"));
+                self.wrong.push(format!("{name} is {other}; expected an object"));
                 BTreeMap::new()
             }
         }
     }
 
-    /// The texts of an array, or the names in an object.
+    /// Returns the strings of an array, or the keys of an object.
     fn names(&mut self, name: &str) -> Vec<String> {
         match self.object.remove(name) {
             Some(Value::Array(all)) => all.iter().filter_map(text).collect(),
@@ -183,7 +184,7 @@ impl Fields {
     }
 }
 
-/// None for what has parts.
+/// Converts a scalar to a string. Returns `None` for an array or object.
 fn text(value: &Value) -> Option<String> {
     match value {
         Value::Null => Some(String::new()),

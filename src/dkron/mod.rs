@@ -1,7 +1,8 @@
-//! Dkron's jobs as its API gives them, and what becomes of them here.
+//! Converts jobs exported from Dkron's API into Raftsman jobs.
 //!
-//! Pure: texts and the time come in, jobs and reasons go out. `job` reads the JSON, `schedule` its expressions, `script` does what
-//! the executors `shell` and `http` did, `plan` makes a job of each or says why there is none. Not here: who submits (`cli`).
+//! The conversion is pure: its inputs are the file contents and the current time. `job` parses the JSON,
+//! `schedule` parses schedule expressions, `script` translates the `shell` and `http` executors, and `plan`
+//! converts each job or records why it is skipped. `cli` submits the jobs.
 
 mod job;
 mod plan;

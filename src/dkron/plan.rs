@@ -1,7 +1,7 @@
-//! The fate of every job: what it becomes, or the reason why it is left.
+//! Plans a Dkron import: converts each job, or records why it is skipped.
 //!
-//! What a job cannot be without, such as running on all nodes at once, leaves it; what it can lose, such as its mails, is noted by
-//! its name and value.
+//! A job is skipped if it depends on an unsupported feature, such as running on all nodes at once. A
+//! nonessential setting, such as email notification, is dropped and reported with its name and value.
 
 use std::sync::Arc;
 
@@ -12,17 +12,17 @@ use crate::domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Sched
 use crate::import::{Carried, Entry, Fate, Grid, Note, Plan, Reason, Zone, cron};
 use crate::wire::{JSON, duration, pb};
 
-/// What Dkron's jobs do not say.
+/// The import settings that a Dkron export does not contain.
 #[derive(Clone, Debug)]
 pub struct Options {
     pub node_group: String,
-    /// The tag whose value is the node group, where a job has it.
+    /// The tag whose value is the node group, for jobs that have this tag.
     pub group_tag: Option<String>,
-    /// The kind of scripts.
+    /// The job kind for generated scripts.
     pub kind: String,
-    /// Whether jobs that ran on several nodes at once run on one TaskTracker.
+    /// Whether to import jobs that ran on several nodes at once. Each run then uses one TaskTracker.
     pub one_node: bool,
-    /// The zone of the old servers, for schedules without one, and the rule for changes of the clocks.
+    /// The time zone of the Dkron servers, for schedules that specify none, and the DST rule.
     pub zone: Zone,
     pub retry_delay: Millis,
 }
@@ -40,7 +40,7 @@ impl Default for Options {
     }
 }
 
-/// Whether a schedule has the zone of the old servers.
+/// Returns whether any schedule depends on the time zone of the Dkron servers.
 pub fn needs_zone(files: &[JobsOfFile]) -> bool {
     let needs = |job: &Job| match schedule::read(&job.schedule, &job.name) {
         Ok(When::Cron { zone, is_descriptor, .. }) => {
@@ -51,13 +51,14 @@ pub fn needs_zone(files: &[JobsOfFile]) -> bool {
     files.iter().any(|(_, jobs)| jobs.iter().any(needs))
 }
 
-/// The zone that a schedule or its job names; `None` for that of the servers, which Go calls `Local`.
+/// Returns the time zone that a schedule or its job specifies, or `None` for the server's zone, which Go
+/// calls `Local`.
 fn own_zone(job: &Job, of_schedule: Option<String>, is_descriptor: bool) -> Option<String> {
     let of_job = Some(job.timezone.clone()).filter(|zone| !zone.is_empty() && !is_descriptor);
     of_schedule.or(of_job).filter(|zone| !zone.eq_ignore_ascii_case("Local"))
 }
 
-/// Decides about all jobs as they stand at `now`.
+/// Plans the import of all jobs as of `now`.
 pub fn plan(files: &[JobsOfFile], options: &Options, now: Timestamp) -> Plan {
     let of_file = |(file, jobs): &JobsOfFile| {
         let entries = jobs.iter().zip(1..).map(|(job, row)| entry(file, row, job, options, now));
@@ -132,7 +133,8 @@ fn carry(
     Ok(Carried { suspended: job.disabled || starts_later, grid, ..carried })
 }
 
-/// How late an `@after` job may start. Without any grace, or with more than a deadline can be, it is like `@at`.
+/// Returns how late an `@after` job may start. If the grace period is zero or exceeds the maximum start
+/// deadline, the job is treated like `@at`.
 fn grace_period(job: &Job) -> Option<Millis> {
     match schedule::read(&job.schedule, &job.name) {
         Ok(When::After(_, grace)) if (1..=limits::SPAN_MS_MAX).contains(&grace.get()) => Some(grace),
@@ -148,22 +150,24 @@ fn schedule(
 ) -> Result<(Schedule, Option<Grid>), Note> {
     if !job.parent_job.is_empty() {
         let told =
-            format!("parent_job {}: it ran after each success of that; submit it there", job.parent_job);
+            format!("parent_job {}: this job ran after each success of its parent; submit it from the \
+             parent job instead", job.parent_job);
         return Err(Note::new(Reason::NoCounterpart, told));
     }
     match schedule::read(&job.schedule, &job.name).map_err(|wrong| Note::new(Reason::CronInvalid, wrong))? {
         When::Manually => {
-            let told = "schedule @manually: it ran by hand or by the API; submit it when it is to run";
+            let told = "schedule @manually: this job ran only manually or through the API; submit it when \
+             it should run";
             Err(Note::new(Reason::NoCounterpart, told))
         }
         When::At(at) if at <= now => {
-            Err(Note::new(Reason::CronNoFuture, format!("it was to run once, at {at}")))
+            Err(Note::new(Reason::CronNoFuture, format!("the job was scheduled to run once, at {at}")))
         }
         When::At(at) => Ok((Schedule::TriggerTime(at), None)),
         When::After(at, grace) => {
             let has_run = job.last_runs.iter().any(|run| run.parse().is_ok_and(|run: Timestamp| run >= at));
             if has_run || at + grace <= now {
-                return Err(Note::new(Reason::CronNoFuture, format!("it was to run once, at {at}")));
+                return Err(Note::new(Reason::CronNoFuture, format!("the job was scheduled to run once, at {at}")));
             }
             if at < now {
                 notes.push(Note::new(Reason::OverdueRunsNow, format!("was due at {at}")));
@@ -191,7 +195,8 @@ fn schedule(
                     format!("{:?} ran as {expression:?}", job.schedule),
                 ));
             }
-            // Every hour had its runs, also one that comes twice in autumn.
+            // Dkron runs an hourly schedule in every hour, including both passes of the hour that repeats in
+            // autumn.
             let dst = if schedule::is_each_hour(&expression) { DstRule::Auto } else { options.zone.dst };
             let cron = cron(expression, &Zone { name, dst }, now)?;
             Ok((Schedule::Cron(cron), None))
@@ -199,7 +204,8 @@ fn schedule(
     }
 }
 
-/// Without a count among its tags a job ran on all nodes that have them.
+/// Checks that the job can run on a single TaskTracker. Unless a tag has a node count, Dkron runs a job on
+/// all matching nodes.
 fn one_node(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<(), Note> {
     let counts = job.tags.values().filter_map(|value| Some(value.split_once(':')?.1.parse().unwrap_or(0)));
     let tags: Vec<String> = job.tags.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -207,29 +213,30 @@ fn one_node(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<(), N
     match (counts.min(), options.one_node) {
         (Some(1), _) => {}
         (Some(0), _) => {
-            return Err(Note::new(Reason::NoCounterpart, format!("{tags}: it ran on no node")));
+            return Err(Note::new(Reason::NoCounterpart, format!("{tags}: the job ran on no node")));
         }
         (_, true) => {
-            let told = format!("{tags}: it ran on several nodes at once; each run has one TaskTracker now");
+            let told = format!("{tags}: the job ran on several nodes at once; each run now uses one TaskTracker");
             notes.push(Note::new(Reason::NotCarried, told));
             return Ok(());
         }
         (_, false) => {
             let told = format!(
-                "{tags}: it ran on all such nodes at once; --one-node lets each run have one TaskTracker"
+                "{tags}: the job ran on all matching nodes at once; pass --one-node to run it \
+                 on one TaskTracker"
             );
             return Err(Note::new(Reason::NoCounterpart, told));
         }
     }
     let is_other = |name: &&String| Some(*name) != options.group_tag.as_ref();
     if job.tags.keys().any(|name| is_other(&name)) {
-        let told = format!("{tags}: any TaskTracker of the node group runs it");
+        let told = format!("{tags}: any TaskTracker in the node group can run the job");
         notes.push(Note::new(Reason::NotCarried, told));
     }
     Ok(())
 }
 
-/// What is to be run.
+/// The kind, payload and timeout that replace a Dkron executor.
 struct Work {
     kind: String,
     payload: String,
@@ -246,10 +253,11 @@ fn work(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Work, Not
         _ => {
             let other = &job.executor;
             let told = format!(
-                "executor {other}: a TaskTracker must take kind {other}; the payload is executor_config"
+                "executor {other}: a TaskTracker must handle kind {other}; the payload is \
+                 executor_config"
             );
             notes.push(Note::new(Reason::NotCarried, told));
-            let payload = serde_json::to_string(&job.executor_config).expect("a map of texts can be written");
+            let payload = serde_json::to_string(&job.executor_config).expect("a map of strings is serializable");
             return Ok(Work { kind: other.into(), payload, content_type: JSON, timeout: None });
         }
     };
@@ -258,7 +266,8 @@ fn work(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Work, Not
     Ok(Work { kind: options.kind.clone(), payload: text, content_type: "text/plain", timeout })
 }
 
-/// Each by its name. Whether it is to begin later, so that it must not run yet.
+/// Adds a note for each setting that is not imported. Returns whether the job's start time is in the future,
+/// in which case it must be suspended.
 fn note_differences(job: &Job, now: Timestamp, notes: &mut Vec<Note>) -> Result<bool, Note> {
     let time = |name: &str, text: &str| match text {
         "" => Ok(None),
@@ -270,35 +279,35 @@ fn note_differences(job: &Job, now: Timestamp, notes: &mut Vec<Note>) -> Result<
     let mut note = |told: String| notes.push(Note::new(Reason::NotCarried, told));
     let starts_later = time("starts_at", &job.starts_at)?.is_some_and(|at| at > now);
     if starts_later {
-        note(format!("starts_at {}: it is suspended; resume it then", job.starts_at));
+        note(format!("starts_at {}: the job is suspended; resume it at that time", job.starts_at));
     }
     match time("expires_at", &job.expires_at)? {
         Some(at) if at <= now => {
-            return Err(Note::new(Reason::CronNoFuture, format!("it expired at {at}")));
+            return Err(Note::new(Reason::CronNoFuture, format!("the job expired at {at}")));
         }
-        Some(at) => note(format!("expires_at {at}: cancel it then")),
+        Some(at) => note(format!("expires_at {at}: cancel the job at that time")),
         None => {}
     }
     if job.ephemeral && !["@at", "@after"].iter().any(|once| job.schedule.starts_with(once)) {
-        note("ephemeral: it goes on after its first success".into());
+        note("ephemeral: the job keeps running after its first success".into());
     }
     if !job.dependent_jobs.is_empty() {
         note(format!(
-            "dependent_jobs {}: nothing starts when it has succeeded",
+            "dependent_jobs {}: these jobs no longer start when this job succeeds",
             job.dependent_jobs.join(", ")
         ));
     }
     if !job.owner_email.is_empty() {
-        note(format!("owner_email {}: alarms are for the whole cluster", job.owner_email));
+        note(format!("owner_email {}: alarms are configured for the whole cluster, not per job", job.owner_email));
     }
     if !job.processors.is_empty() {
         note(format!(
-            "processors {}: the output is in the job log and the result",
+            "processors {}: output goes to the job log and the result instead",
             job.processors.join(", ")
         ));
     }
     if !job.others.is_empty() {
-        note(format!("{}: not known", job.others.join(", ")));
+        note(format!("unknown fields: {}", job.others.join(", ")));
     }
     Ok(starts_later)
 }

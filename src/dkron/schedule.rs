@@ -1,8 +1,9 @@
-//! What Dkron's schedules mean: six fields with Sunday as 0, `~` for a value of its own, and its descriptors.
+//! Parses Dkron schedules: six cron fields with Sunday as 0, `~` for a value hashed from the job name, and
+//! descriptors such as `@daily`.
 
 use crate::domain::{Millis, Timestamp};
 
-/// When a job runs.
+/// A parsed Dkron schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum When {
     Manually,
@@ -12,9 +13,9 @@ pub(super) enum When {
     Every(Millis),
     Cron {
         expression: String,
-        /// As the schedule says it itself.
+        /// The time zone that the schedule itself specifies.
         zone: Option<String>,
-        /// Descriptors have the zone of the server, whatever the job's is.
+        /// A descriptor uses the server's time zone, regardless of the job's.
         is_descriptor: bool,
     },
 }
@@ -37,11 +38,13 @@ const WEEKDAY: usize = 5;
 /// The first and last value of each field.
 const RANGES: [(u64, u64); 6] = [(0, 59), (0, 59), (0, 23), (1, 31), (1, 12), (0, 6)];
 
-/// What `~` stands for in each field: so many values from the first on.
+/// The values that `~` can take in each field, as (count, first value).
 const HASHED: [(u64, u64); 6] = [(60, 0), (60, 0), (24, 0), (28, 1), (12, 1), (7, 0)];
 
+/// Parses the schedule of the job named `job`.
+///
 /// # Errors
-/// What is wrong with it.
+/// Returns a message that describes why the schedule is invalid.
 pub(super) fn read(schedule: &str, job: &str) -> Result<When, String> {
     let (zone, schedule) = split_zone(schedule.trim());
     let (word, argument) = schedule.split_once(char::is_whitespace).unwrap_or((schedule, ""));
@@ -62,17 +65,18 @@ pub(super) fn read(schedule: &str, job: &str) -> Result<When, String> {
         }
         "@every" => {
             let span: Millis = argument.parse()?;
-            // Whole seconds, and at least one.
+            // Dkron rounds down to whole seconds, with a minimum of one.
             Ok(When::Every(Millis::from_secs((span.get() / 1000).max(1))))
         }
         _ if word.starts_with('@') => Err(format!(
-            "{schedule:?} is not a schedule of Dkron, which has six fields, @daily and its like, @every, @at and @after"
+            "{schedule:?} is not a Dkron schedule; expected six fields, a descriptor such as \
+             @daily, @every, @at or @after"
         )),
         _ => Ok(When::Cron { expression: fields(schedule, job)?, zone, is_descriptor: false }),
     }
 }
 
-/// The zone of `CRON_TZ=ZONE` or `TZ=ZONE`, and the schedule behind it.
+/// Splits a `CRON_TZ=ZONE` or `TZ=ZONE` prefix from the schedule.
 fn split_zone(schedule: &str) -> (Option<String>, &str) {
     let zoned = schedule.strip_prefix("CRON_TZ=").or_else(|| schedule.strip_prefix("TZ="));
     match zoned.and_then(|rest| rest.split_once(char::is_whitespace)) {
@@ -111,7 +115,8 @@ fn without_oversized_steps(field: &str, (first, last): (u64, u64)) -> String {
     field.split(',').map(item).collect::<Vec<_>>().join(",")
 }
 
-/// The six fields as Raftsman reads them: as a crontab where the second is 0, so that days and weekdays keep their meaning.
+/// Translates six Dkron fields into a Raftsman expression. If the seconds field is 0, the result uses crontab
+/// syntax, so that the day-of-month and day-of-week fields keep their meaning.
 fn fields(expression: &str, job: &str) -> Result<String, String> {
     let hash: u64 = job.chars().map(|c| u64::from(u32::from(c))).sum();
     let fields: Vec<String> = expression
@@ -122,11 +127,12 @@ fn fields(expression: &str, job: &str) -> Result<String, String> {
         .map(|(field, range)| without_oversized_steps(&field.replace("?/", "*/"), range))
         .collect();
     if expression.split_whitespace().count() != HASHED.len() {
-        return Err(format!("{expression:?} has not Dkron's 6 fields"));
+        return Err(format!("{expression:?} does not have the 6 fields that Dkron requires"));
     }
     let mut fields: Vec<String> =
         fields.into_iter().map(|field| if field == "?" { "*".into() } else { field }).collect();
-    // `*/1` is a star, which leaves the choice to the other day field; a greater step chooses itself.
+    // Dkron treats `*/1` as `*`, so only the other day field restricts the days. A larger step is a
+    // restriction of its own.
     for (at, all) in [(DAY, "1-31/"), (WEEKDAY, "0-6/")] {
         fields[at] = if fields[at] == "*/1" { "*".into() } else { fields[at].replace("*/", all) };
     }
@@ -143,12 +149,13 @@ fn fields(expression: &str, job: &str) -> Result<String, String> {
     Ok([field(0), field(1), field(2), day, field(4), weekday].join(" "))
 }
 
-/// Of an expression that was read here: the hour stands before day, month and weekday.
+/// Returns whether a translated expression fires in every hour. In both syntaxes, the hour is the fourth
+/// field from the end.
 pub(super) fn is_each_hour(expression: &str) -> bool {
     expression.rsplit(' ').nth(3) == Some("*")
 }
 
-/// By their names, since others count them from 1.
+/// Translates a day-of-week field into day names, because Quartz syntax numbers the days from 1.
 fn weekdays(field: &str) -> Result<String, String> {
     if field == "*" {
         return Ok(field.into());
@@ -160,12 +167,12 @@ fn weekdays(field: &str) -> Result<String, String> {
         let step = step.parse::<usize>().ok().filter(|step| *step > 0);
         let bounds = match range {
             "*" => Some((0, 6)),
-            // A step goes on to the end of the week.
+            // A step without a range continues to the end of the week.
             _ if item.contains('/') && !range.contains('-') => day(from).map(|from| (from, 6)),
             _ => day(from).zip(day(to)),
         };
         let (Some((from, to)), Some(step)) = (bounds, step) else {
-            return Err(format!("{item:?} is no weekday"));
+            return Err(format!("{item:?} is not a valid day of the week"));
         };
         (from..=to).step_by(step).for_each(|day| days[day] = true);
     }
@@ -213,7 +220,7 @@ mod tests {
         }
     }
 
-    /// Of `job1` the letters add up to 364.
+    /// The character codes of `job1` add up to 364.
     #[test]
     fn a_value_of_its_own_is_the_one_that_dkron_took() {
         for (schedule, expression) in [

@@ -1,4 +1,5 @@
-//! What Dkron's executors `shell` and `http` did with their settings, as scripts that TaskTrackers run from the payload.
+//! Translates the settings of Dkron's `shell` and `http` executors into shell scripts that TaskTrackers run
+//! from the payload.
 
 use std::collections::BTreeMap;
 
@@ -9,25 +10,27 @@ use crate::import::quoted;
 
 type Config = BTreeMap<String, String>;
 
-/// What an executor would have run.
+/// The script that replaces an executor.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Script {
     pub(super) text: String,
     pub(super) timeout: Option<Millis>,
-    /// Settings that have no counterpart.
+    /// Settings that have no equivalent in Raftsman.
     pub(super) lost: Vec<String>,
 }
 
-/// How long a service may take unless told.
+/// Dkron's default HTTP timeout, in seconds.
 const HTTP_TIMEOUT: &str = "30";
 const SHELL_KNOWS: [&str; 7] = ["command", "shell", "env", "cwd", "timeout", "payload", "mem_limit"];
 
+/// Translates the `shell` executor.
+///
 /// # Errors
-/// What of it a script cannot do.
+/// Names the setting that a script cannot reproduce.
 pub(super) fn shell(config: &Config, job: &str) -> Result<Script, String> {
     let get = |name: &str| config.get(name).map(String::as_str).unwrap_or_default();
     if !get("payload").is_empty() {
-        return Err("executor_config.payload: a script has no other stdin here".into());
+        return Err("executor_config.payload: passing stdin to a script is not supported".into());
     }
     let mut lines = vec!["#!/bin/sh".to_owned(), format!("export ENV_JOB_NAME={}", quoted(job))];
     for variable in get("env").split(',').filter(|variable| !variable.trim().is_empty()) {
@@ -52,19 +55,20 @@ pub(super) fn shell(config: &Config, job: &str) -> Result<Script, String> {
         lines.push(get("command").to_owned());
     } else {
         let (words, ignored) =
-            words(get("command")).ok_or("executor_config.command has a quote that is not closed")?;
+            words(get("command")).ok_or("executor_config.command has an unclosed quote")?;
         if words.is_empty() {
             return Err("executor_config.command is missing".into());
         }
         lines.push(format!("exec {}", words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")));
         if !ignored.is_empty() {
-            lost.push(format!("{ignored:?} of the command: without shell, Dkron did not run it either"));
+            lost.push(format!("{ignored:?} in the command is dropped; Dkron also ignored it because `shell` is \
+             not set"));
         }
     }
     Ok(Script { text: lines.join("\n") + "\n", timeout: timeout(get("timeout"))?, lost })
 }
 
-/// Without a limit there is nothing, or 0.
+/// Parses a timeout. An empty value or 0 means no limit.
 fn timeout(text: &str) -> Result<Option<Millis>, String> {
     if matches!(text, "" | "0") {
         return Ok(None);
@@ -73,12 +77,13 @@ fn timeout(text: &str) -> Result<Option<Millis>, String> {
     Ok(Some(span).filter(|span| *span > Millis::ZERO))
 }
 
-/// As Go's `ParseBool` does.
+/// Accepts the same values as Go's `ParseBool`.
 fn is_true(text: &str) -> bool {
     ["1", "t", "T", "true", "TRUE", "True"].contains(&text)
 }
 
-/// The words of a command without a shell, and what Dkron ignored: all from the first sign on that only a shell knows.
+/// Splits a command into arguments as Dkron does without a shell. Also returns the part that Dkron ignored,
+/// which starts at the first shell operator. Returns `None` if a quote is unclosed.
 fn words(command: &str) -> Option<(Vec<String>, &str)> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     let mut chars = command.char_indices();
@@ -94,7 +99,7 @@ fn words(command: &str) -> Option<(Vec<String>, &str)> {
                 }
             }
             (c, Some(_)) => word.get_or_insert_default().push(c),
-            // What a shell would have replaced stayed as it was written.
+            // Dkron does not expand command substitutions, so they stay literal.
             ('`', None) => {
                 quote = Some('`');
                 word.get_or_insert_default().push(c);
@@ -109,7 +114,7 @@ fn words(command: &str) -> Option<(Vec<String>, &str)> {
             }
             (c, None) if c.is_whitespace() => words.extend(word.take()),
             (';' | '&' | '|' | '<' | '>', None) => {
-                // The 2 of `2>&1` is no word.
+                // The 2 in `2>&1` is not an argument.
                 let is_word = |word: &String| c != '>' || !word.starts_with(|c: char| c.is_ascii_digit());
                 words.extend(word.take().filter(is_word));
                 return Some((words, &command[at..]));
@@ -121,15 +126,15 @@ fn words(command: &str) -> Option<(Vec<String>, &str)> {
     quote.is_none().then_some((words, ""))
 }
 
-/// By curl.
+/// Translates the `http` executor into a curl command.
 ///
 /// # Errors
-/// What of it a script cannot do.
+/// Names the setting that a script cannot reproduce.
 pub(super) fn http(config: &Config) -> Result<Script, String> {
     let get = |name: &str| config.get(name).map(String::as_str).filter(|text| !text.is_empty());
     let url = get("url").ok_or("executor_config.url is missing")?;
     let mut curl = vec!["curl -gsSL -o \"$answer\" -w '%{http_code}'".to_owned()];
-    // What was no number did not count.
+    // Dkron ignores a timeout that is not a number.
     let timeout = get("timeout").filter(|text| text.parse::<u32>().is_ok()).unwrap_or(HTTP_TIMEOUT);
     curl.push(format!("-m {}", quoted(timeout)));
     let body = match (get("method").ok_or("executor_config.method is missing")?, get("body")) {
@@ -138,7 +143,7 @@ pub(super) fn http(config: &Config) -> Result<Script, String> {
             curl.push("-I".into());
             None
         }
-        // By its body: with -X it would be a POST again where a redirect leads, and Dkron went there with GET.
+        // Let the body imply POST. With -X, curl would also POST after a redirect, where Dkron uses GET.
         ("POST", body) => Some(body.unwrap_or_default()),
         (method, body) => {
             curl.push(format!("-X {}", quoted(method)));
@@ -146,12 +151,12 @@ pub(super) fn http(config: &Config) -> Result<Script, String> {
         }
     };
     let headers: Vec<Value> = serde_json::from_str(get("headers").unwrap_or("[]"))
-        .map_err(|error| format!("executor_config.headers is no JSON array: {error}"))?;
+        .map_err(|error| format!("executor_config.headers is not a JSON array: {error}"))?;
     let headers: Vec<&str> =
         headers.iter().filter_map(Value::as_str).filter(|text| !text.is_empty()).collect();
     curl.extend(headers.iter().map(|header| format!("-H {}", quoted(header))));
     if let Some(body) = body {
-        // Dkron names no type by itself, and curl does.
+        // Dkron sends no Content-Type by default, so suppress the one that curl adds.
         if !headers.iter().any(|header| header.to_ascii_lowercase().starts_with("content-type:")) {
             curl.push("-H 'Content-Type:'".into());
         }
@@ -178,15 +183,15 @@ pub(super) fn http(config: &Config) -> Result<Script, String> {
     if let Some(codes) = get("expectCode") {
         let codes: Vec<&str> = codes.split(',').map(str::trim).filter(|code| !code.is_empty()).collect();
         if !codes.iter().all(|code| code.bytes().all(|c| c.is_ascii_digit())) {
-            return Err(format!("executor_config.expectCode {codes:?} is no list of numbers"));
+            return Err(format!("executor_config.expectCode {codes:?} is not a list of numbers"));
         }
         let told = "echo \"the service answered $code\" >&2; exit 1";
         lines.push(format!("case \"$code\" in {}) ;; *) {told} ;; esac", codes.join("|")));
     }
     if let Some(pattern) = get("expectBody") {
-        // Where Go's patterns and those of grep part.
+        // Go's regular expressions and `grep -E` interpret these constructs differently.
         if ["\\", "(?", "*?", "+?", "??", "\n"].iter().any(|other| pattern.contains(other)) {
-            return Err(format!("executor_config.expectBody {pattern:?}: grep reads it otherwise"));
+            return Err(format!("executor_config.expectBody {pattern:?}: grep would interpret this pattern differently"));
         }
         let told = "echo 'the answer is not the expected one' >&2; exit 1;";
         lines.push(format!("grep -Eq -e {} \"$answer\" || {{ {told} }}", quoted(pattern)));
@@ -204,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_command_without_a_shell_has_its_words_as_they_are() {
-        let (all, ignored) = words(r#"echo $HOME "a b" 'c\d' e\ f """#).expect("it is right");
+        let (all, ignored) = words(r#"echo $HOME "a b" 'c\d' e\ f """#).expect("the input is valid");
         assert_eq!(
             (all.as_slice(), ignored),
             (&["echo", "$HOME", "a b", r"c\d", "e f", ""].map(String::from)[..], "")
@@ -214,7 +219,7 @@ mod tests {
         let kept = ["`date +%F`", "$(a; b)", "c"].map(String::from).to_vec();
         assert_eq!(words("`date +%F` $(a; b) c"), Some((kept, "")));
         let script =
-            shell(&config(&[("command", "ps aux | wc"), ("cwd", "/opt")]), "j").expect("it is right");
+            shell(&config(&[("command", "ps aux | wc"), ("cwd", "/opt")]), "j").expect("the input is valid");
         assert!(script.text.ends_with("\ncd '/opt' || exit 1\nexec 'ps' 'aux'\n"), "{}", script.text);
         assert_eq!(script.lost.len(), 1);
         assert!(shell(&config(&[("command", "echo it's")]), "j").is_err());
@@ -229,7 +234,7 @@ mod tests {
             ("timeout", "1h30m"),
             ("mem_limit", "1GB"),
         ];
-        let script = shell(&config(&told), "j").expect("it is right");
+        let script = shell(&config(&told), "j").expect("the input is valid");
         assert_eq!(
             script.text,
             "#!/bin/sh\nexport ENV_JOB_NAME='j'\nexport K='v w'\nexport L=''\\'''\na | b\n"
@@ -251,7 +256,7 @@ mod tests {
             ("body", "@x"),
             ("expectCode", "200, 206"),
         ];
-        let script = http(&config(&told)).expect("it is right").text;
+        let script = http(&config(&told)).expect("the input is valid").text;
         let calls = r#"-m '30' -H 'A: b' -H 'Content-Type:' --data-raw '@x' 'http://a/?b=[c]') || exit 1"#;
         assert!(script.contains(calls) && script.contains("in 200|206) ;;"), "{script}");
         for (method, body, call) in [
@@ -262,7 +267,7 @@ mod tests {
             ("PUT", "x", "-m '30' -X 'PUT' -H 'Content-Type:' --data-raw 'x' 'u')"),
         ] {
             let told = [("method", method), ("url", "u"), ("body", body), ("timeout", "soon")];
-            let script = http(&config(&told)).expect("it is right").text;
+            let script = http(&config(&told)).expect("the input is valid").text;
             assert!(script.contains(call), "{method} {body:?}: {script}");
         }
         let pattern = |pattern| http(&config(&[("method", "GET"), ("url", "u"), ("expectBody", pattern)]));

@@ -1,4 +1,4 @@
-//! The sample of `examples/dkron-export`, job by job.
+//! Tests the Dkron import against the sample in `examples/dkron-export`.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ fn files(text: &str) -> Vec<(Arc<str>, Vec<Job>)> {
 
 fn sample() -> Vec<(Arc<str>, Vec<Job>)> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/dkron-export/jobs.json");
-    files(&std::fs::read_to_string(path).expect("it is there"))
+    files(&std::fs::read_to_string(path).expect("the sample exists"))
 }
 
 fn job(entries: &[Entry], name: &str) -> pb::Job {
@@ -58,17 +58,17 @@ fn a_schedule_has_its_own_zone_or_that_of_the_job_or_that_of_the_servers() {
         let files = files(&text);
         let plan = plan(&files, &options(), NOW);
         let Some(pb::job::Schedule::Cron(cron)) = job(&plan.entries, "a").schedule else {
-            panic!("a cron job")
+            panic!("expected a cron job")
         };
         (cron.time_zone, needs_zone(&files))
     };
     assert_eq!(with("TZ=Asia/Tokyo 0 0 8 * * *", "Asia/Seoul"), ("Asia/Tokyo".into(), false));
     assert_eq!(with("0 0 8 * * *", "Asia/Seoul"), ("Asia/Seoul".into(), false));
     assert_eq!(with("0 0 8 * * *", ""), ("Europe/Berlin".into(), true));
-    assert_eq!(with("@daily", "Asia/Seoul"), ("Europe/Berlin".into(), true), "as Dkron has it");
+    assert_eq!(with("@daily", "Asia/Seoul"), ("Europe/Berlin".into(), true), "descriptors use the server's zone, as in Dkron");
 }
 
-/// Dkron's cron runs both of the hours that autumn has twice.
+/// Dkron's cron runs in both passes of the hour that repeats in autumn.
 #[test]
 fn what_runs_each_hour_runs_in_the_hour_that_comes_twice() {
     let text = |schedule: &str| {
@@ -90,7 +90,7 @@ fn what_runs_each_hour_runs_in_the_hour_that_comes_twice() {
 
 #[test]
 fn jobs_come_one_by_one_too_and_what_is_no_answer_says_so() {
-    let both = read("{\"name\":\"a\"}\n[{\"name\":\"b\"}]").expect("they are jobs");
+    let both = read("{\"name\":\"a\"}\n[{\"name\":\"b\"}]").expect("both documents contain jobs");
     assert_eq!(both.len(), 2);
     for wrong in ["[1]", "{\"error\":\"not found\"}", "<html>"] {
         assert!(read(wrong).is_err(), "{wrong}");

@@ -1,8 +1,8 @@
-//! The cells of a row as numbers, instants and flags, however a tool wrote them.
+//! Parses the cells of a row as numbers, timestamps and booleans, in the formats that export tools write.
 
 use super::read::Record;
 
-/// Reads typed cells and gathers what is wrong with them.
+/// Reads typed cells and collects an error message for each invalid one.
 #[derive(Debug)]
 pub struct Cells<'a> {
     pub record: &'a Record,
@@ -26,12 +26,12 @@ impl<'a> Cells<'a> {
         let text = self.record.get(column)?.trim();
         let read = text.parse().ok().or_else(|| written_out(text)?.parse().ok());
         if read.is_none() {
-            self.wrong.push(format!("{column} is {text:?}, which is no number for it"));
+            self.wrong.push(format!("{column} is {text:?}; expected a whole number in the column's range"));
         }
         read
     }
 
-    /// Milliseconds since 1970; 0 is written for none.
+    /// Reads milliseconds since 1970. A value of 0 means that no time is set.
     pub fn instant(&mut self, column: &str) -> Option<u64> {
         self.number(column).filter(|ms| *ms > 0)
     }
@@ -39,24 +39,25 @@ impl<'a> Cells<'a> {
     pub fn flag(&mut self, column: &str) -> Option<bool> {
         let text = self.record.get(column)?.trim();
         match written_out(text).unwrap_or_else(|| text.to_ascii_lowercase()).as_str() {
-            // A BIT column comes as a byte, or as tools write bytes.
+            // A BIT column is exported as a raw byte or in a tool's notation for bytes.
             "1" | "true" | "t" | "yes" | "y" | "on" | "\u{1}" | "b'1'" | "0x01" | "\\x01" => Some(true),
             "0" | "false" | "f" | "no" | "n" | "off" | "\u{0}" | "b'0'" | "0x00" | "\\x00" | "\\0" => {
                 Some(false)
             }
             _ => {
-                self.wrong.push(format!("{column} is {text:?}, neither 0 nor 1"));
+                self.wrong.push(format!("{column} is {text:?}; expected 0 or 1"));
                 None
             }
         }
     }
 }
 
-/// The whole number that a spreadsheet or pandas wrote as `100.0` or `1.00E+02`; none if digits of it were lost.
+/// Converts an integer that a spreadsheet or pandas wrote as `100.0` or `1.00E+02` to plain digits. Returns
+/// `None` if digits were lost.
 fn written_out(text: &str) -> Option<String> {
     let (number, power) = text.split_once("E+").unwrap_or((text, "0"));
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    // `1.000` is a thousand in many countries.
+    // `1.000` is ambiguous, because it means one thousand in many locales.
     if power == "0" && fraction.len() == 3 && whole.len() <= 3 && whole != "0" {
         return None;
     }

@@ -1,22 +1,24 @@
-//! A cron expression of another scheduler as Raftsman has it.
+//! Converts another scheduler's cron expression into a Raftsman `CronSchedule`.
 
 use super::quartz::as_it_ran;
 use super::reason::{Note, Reason};
 use crate::calendar::{PreparedCron, typed};
 use crate::domain::{CronSchedule, DstRule, FieldError, Timestamp};
 
-/// Where and how a scheduler read its expressions.
+/// The time zone and DST rule with which the old scheduler evaluated its expressions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Zone {
-    /// UTC unless it is known.
+    /// The zone name. `None` means UTC.
     pub name: Option<String>,
     pub dst: DstRule,
 }
 
-/// An expression that the reader of LTS and XXL-JOB ran, as it ran; where that is not what it says, `otherwise` is noted.
+/// Converts an expression as the Quartz parser in LTS and XXL-JOB interpreted it. If that differs from the
+/// written expression, adds a note with `rewrite_reason`.
 ///
 /// # Errors
-/// As [`cron`], or that it could not be read before either.
+/// The same as [`cron`], or the error of [`check_field_count`] if Quartz could not have parsed the expression
+/// either.
 pub fn quartz(
     written: &str,
     zone: &Zone,
@@ -32,8 +34,10 @@ pub fn quartz(
     cron(expression, zone, now)
 }
 
+/// Checks that the expression has as many fields as Quartz requires.
+///
 /// # Errors
-/// [`Reason::CronNotQuartz`] unless there are six fields, or seven.
+/// [`Reason::CronNotQuartz`] unless there are six or seven fields.
 pub fn six_fields(expression: &str) -> Result<(), Note> {
     match expression.split_whitespace().count() {
         6 | 7 => Ok(()),
@@ -41,8 +45,10 @@ pub fn six_fields(expression: &str) -> Result<(), Note> {
     }
 }
 
+/// Validates an expression and builds its schedule.
+///
 /// # Errors
-/// Why it cannot be read, or that it never fires after `now`.
+/// Fails if the expression is invalid or never fires after `now`.
 pub fn cron(expression: String, zone: &Zone, now: Timestamp) -> Result<CronSchedule, Note> {
     let time_zone = zone.name.clone().unwrap_or_else(|| "UTC".into());
     let schedule = CronSchedule { expression, time_zone, dst: zone.dst };

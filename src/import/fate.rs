@@ -1,4 +1,4 @@
-//! What becomes of a row: the job that is carried, or why there is none.
+//! The import plan: for each row, the job to submit or the reason why it is skipped.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,21 +7,22 @@ use super::reason::{Note, Reason};
 use crate::domain::{Millis, Timestamp};
 use crate::wire::{parse_job, pb};
 
-/// A grid that is first met while it is submitted is met a little later, so that its first instant is still to come.
+/// A repeat job's first run is at least this far in the future, so that it is not already overdue when the
+/// submission completes.
 const GRID_MARGIN: Millis = Millis::from_secs(2);
 
 /// A job that can be submitted.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Carried {
     pub job: pb::Job,
-    /// Paused where it comes from, so it must be suspended here.
+    /// Whether the job was paused in the old scheduler and must therefore be suspended.
     pub suspended: bool,
-    /// The same for the same row of any later export.
+    /// The idempotency key, which is the same for this row in any later export.
     pub request_id: String,
     pub grid: Option<Grid>,
 }
 
-/// Where a repeat job's instants lie: `origin` and every `interval`.
+/// The scheduled times of a repeat job: `origin` plus multiples of `interval`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grid {
     pub origin: Timestamp,
@@ -40,11 +41,12 @@ impl Grid {
 }
 
 impl Carried {
-    /// The job, if it is right. `from` and `content` are what a rerun of the import knows it by: all that its submitter said, not
-    /// what changes as it runs.
+    /// Validates the job and derives its request id from `from` (the scheduler) and `content`. `content` must
+    /// cover everything that the submitter specified and nothing that changes as the job runs, so that a
+    /// repeated import recognizes the job.
     ///
     /// # Errors
-    /// The bounds of Raftsman that it breaks.
+    /// Lists the Raftsman limits that the job violates.
     pub fn checked(job: pb::Job, from: &str, content: &str, now: Timestamp) -> Result<Carried, Note> {
         parse_job(job.clone(), now).map_err(|wrong| {
             let wrong: Vec<String> = wrong.iter().map(ToString::to_string).collect();
@@ -54,7 +56,7 @@ impl Carried {
         Ok(Carried { job, suspended: false, request_id, grid: None })
     }
 
-    /// The job to submit at `now`: a repeat job begins at the next point of its grid.
+    /// Returns the job to submit at `now`. A repeat job starts at the next point of its grid.
     pub fn at(&self, now: Timestamp) -> pb::Job {
         let mut job = self.job.clone();
         if let (Some(grid), Some(pb::job::Schedule::Repeat(repeat))) = (self.grid, &mut job.schedule) {
@@ -64,20 +66,20 @@ impl Carried {
     }
 }
 
-/// What becomes of a row.
+/// The import's decision for one row.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fate {
     Carry(Box<Carried>),
-    /// It is part of the job that another row becomes.
+    /// The row is merged into the job of another row.
     Folded,
     Left(Note),
 }
 
-/// One row with its fate.
+/// One row and its disposition.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entry {
     pub file: Arc<str>,
-    /// Counted from 1, empty ones too; what stands above the first row does not count.
+    /// The row number, starting at 1. Empty rows count; the header and any titles above it do not.
     pub row: usize,
     pub table: String,
     pub task_id: String,
@@ -85,23 +87,23 @@ pub struct Entry {
     /// The old scheduler's id of the job.
     pub job_id: String,
     pub fate: Fate,
-    /// What is not quite as it was.
+    /// The ways in which the imported job differs from the original.
     pub notes: Vec<Note>,
 }
 
-/// The fates of all rows, in the order of the files.
+/// The dispositions of all rows, in file order.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
     pub entries: Vec<Entry>,
 }
 
 impl Plan {
-    /// The first row of a name wins.
+    /// Builds a plan that imports only the first row with each node group and task id.
     pub fn without_doubles(mut entries: Vec<Entry>) -> Plan {
         let mut taken = BTreeSet::new();
         for entry in entries.iter_mut().filter(|entry| matches!(entry.fate, Fate::Carry(_))) {
             if !taken.insert((entry.node_group.clone(), entry.task_id.clone())) {
-                let told = format!("{:?} in node group {:?} came before", entry.task_id, entry.node_group);
+                let told = format!("{:?} in node group {:?} already appears in an earlier row", entry.task_id, entry.node_group);
                 entry.fate = Fate::Left(Note::new(Reason::DuplicateKey, told));
                 entry.notes.clear();
             }
@@ -109,22 +111,22 @@ impl Plan {
         Plan { entries }
     }
 
-    /// Whether a job needs the zone of the old scheduler.
+    /// Returns whether any job is a cron job, which needs the old scheduler's time zone.
     pub fn has_cron(&self) -> bool {
         let is_cron = |carried: &Carried| matches!(carried.job.schedule, Some(pb::job::Schedule::Cron(_)));
         self.entries.iter().any(|entry| matches!(&entry.fate, Fate::Carry(carried) if is_cron(carried)))
     }
 }
 
-/// A line for each row, for tests that hold samples to their fates.
+/// Formats one line per row, for golden tests.
 #[cfg(test)]
 pub(crate) fn told(plan: &Plan) -> String {
     let line = |entry: &Entry| {
         let fate = match &entry.fate {
-            Fate::Carry(carried) if carried.suspended => "carried suspended".into(),
-            Fate::Carry(_) => "carried".into(),
-            Fate::Folded => "folded".into(),
-            Fate::Left(note) => format!("LEFT {}: {}", note.reason, note.message),
+            Fate::Carry(carried) if carried.suspended => "imported suspended".into(),
+            Fate::Carry(_) => "imported".into(),
+            Fate::Folded => "merged".into(),
+            Fate::Left(note) => format!("SKIPPED {}: {}", note.reason, note.message),
         };
         let notes: String =
             entry.notes.iter().map(|note| format!("; {}: {}", note.reason, note.message)).collect();

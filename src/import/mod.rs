@@ -1,7 +1,7 @@
-//! What the imports from other schedulers share: files of rows, typed cells, the fate of a row, the job that it becomes.
+//! Code shared by the importers for other schedulers: file readers, typed cells and the import plan.
 //!
-//! Pure: texts and the time come in, jobs and reasons go out. What a row means says the module of its scheduler: `lts`, `xxl_job`,
-//! `dkron`. Not here: who submits (`cli`).
+//! It is pure: its inputs are the file contents and the current time. The `lts`, `xxl_job` and `dkron`
+//! modules interpret the rows, and `cli` submits the jobs.
 
 mod cells;
 mod expression;
@@ -27,29 +27,32 @@ pub use shell::{by_stdin, quoted};
 /// The tables of a scheduler that hold jobs.
 pub trait Tables: Clone + fmt::Display {
     const SHAPE: &'static Shape;
-    /// A name of a table, as an example.
+    /// An example table name for messages.
     const EXAMPLE: &'static str;
 
-    /// The table of a file by its name, such as `2026-11-20_lts_wjq_trade.csv`; `None` if it names none.
+    /// Identifies the table from a file name, such as `2026-11-20_lts_wjq_trade.csv`. Returns `None` if the
+    /// name contains no table name.
     fn of_file(name: &str) -> Option<Self>;
 
-    /// The table by its columns, where no name tells it.
+    /// Identifies the table from its columns, for files whose name does not identify it.
     fn of_columns(_has: impl Fn(&str) -> bool) -> Option<Self> {
         None
     }
 
-    /// True for a name of one of the scheduler's tables that hold no jobs, which come along when a whole folder is given.
+    /// Returns whether `name` is one of the scheduler's tables that hold no jobs. Their files are present
+    /// when a whole folder is imported.
     fn is_without_jobs(name: &str) -> bool;
 
-    /// What it is called in messages.
+    /// Returns the table's name as used in messages.
     fn called(&self) -> String {
         self.to_string()
     }
 
-    /// Columns without which a row would silently be another job.
+    /// Returns the columns without which a row would silently become a different job.
     fn needs(&self) -> &'static [&'static str];
 
-    /// Whether the columns that the table `has` show a version of the scheduler in which `column` did not exist yet.
+    /// Returns whether the table's columns, tested with `has`, show a scheduler version in which `column` did
+    /// not exist yet.
     fn predates(&self, _column: &str, _has: impl Fn(&str) -> bool) -> bool {
         false
     }

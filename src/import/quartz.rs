@@ -1,17 +1,18 @@
-//! How LTS and XXL-JOB read a cron expression that does not mean what it says.
+//! Reproduces the quirks of the cron parser in LTS and XXL-JOB.
 //!
-//! Their reader, an old one of Quartz, drops without a word what stands behind a name (`MON-FRI/2` runs on all five days), and keeps one day where `W` or
-//! `#` stands in a list. A job is carried as it ran, so such text is written out here as they took it.
+//! Both use an old Quartz parser. It silently ignores text after a day or month name (`MON-FRI/2` runs on all
+//! five days), and keeps only one day of a list that contains `W` or `#`. An imported job must keep its
+//! actual schedule, so such expressions are rewritten to their effective form.
 
 const DAY_OF_MONTH: usize = 3;
 const WEEKDAY: usize = 5;
 const FIELDS_MAX: usize = 7;
-/// A name has so many letters; what is longer is read by its first ones.
+/// The length of a day or month name. Quartz reads only this many letters of a longer name.
 const NAME: usize = 3;
 
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
-/// The expression as it ran; as it is where both read the same.
+/// Returns the expression as Quartz interpreted it, or unchanged if Raftsman interprets it the same way.
 pub(super) fn as_it_ran(expression: &str) -> String {
     let upper = expression.to_ascii_uppercase();
     let written: Vec<&str> = upper.split_whitespace().collect();
@@ -34,7 +35,7 @@ fn field(at: usize, text: &str) -> String {
     items.join(",")
 }
 
-/// Of a list with a `W` or a `#` the first day is kept.
+/// Returns the single day that Quartz keeps from a list with `W` or `#`, which is the earliest one.
 fn one_of_list(at: usize, items: &[String]) -> Option<String> {
     match at {
         DAY_OF_MONTH if items.iter().any(|item| item.ends_with('W')) => {
@@ -52,7 +53,7 @@ fn one_of_list(at: usize, items: &[String]) -> Option<String> {
     }
 }
 
-/// 1 is Sunday.
+/// Parses a day of the week, where 1 is Sunday.
 fn weekday(text: &str) -> Option<usize> {
     let named = WEEKDAYS.iter().position(|name| *name == text).map(|at| at + 1);
     named.or_else(|| text.parse().ok().filter(|day| (1..=7).contains(day)))
@@ -67,7 +68,7 @@ fn item(at: usize, text: &str) -> String {
     stepped(at, text).unwrap_or_else(|| text.to_owned())
 }
 
-/// A name, a range of two names, a name with `#` or `L`; the rest is dropped.
+/// Keeps a name, a range of two names, or a name with `#` or `L`, and drops the rest.
 fn name(text: &str) -> String {
     let (from, rest) = text.split_at(NAME);
     match rest.as_bytes()[0] {
@@ -78,7 +79,7 @@ fn name(text: &str) -> String {
     }
 }
 
-/// A step that leaves the field at once, or none at all (`/0`), keeps the value where it begins.
+/// Reduces an item to its start value if its step is 0 or larger than the field's range.
 fn stepped(at: usize, text: &str) -> Option<String> {
     let values = [60, 60, 24, 31, 12, 7].get(at)?;
     let (range, step) = text.split_once('/')?;

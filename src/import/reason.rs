@@ -1,10 +1,11 @@
-//! Why a row is not carried, or not quite as it was. The codes are part of the report: they never change their meaning.
+//! The reasons why a row is skipped or imported with differences. The codes appear in the import report, so
+//! their meanings must never change.
 
 use std::fmt;
 
 macro_rules! reasons {
     ($($(#[doc = $doc:literal])+ $name:ident = $code:literal,)+) => {
-        /// A code of the report; `docs/guides/migrating-from-lts.md` lists those that an import from LTS has.
+        /// A code in the import report. `docs/guides/migrating-from-lts.md` lists those that apply to LTS.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Reason {
             $($(#[doc = $doc])+ $name,)+
@@ -19,7 +20,7 @@ macro_rules! reasons {
                 }
             }
 
-            /// One sentence for the documentation.
+            /// Returns the description for the report and the documentation.
             pub fn about(self) -> &'static str {
                 match self {
                     $(Reason::$name => concat!($($doc),+).trim_ascii(),)+
@@ -30,69 +31,75 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// The row cannot be read: a column is missing, or has what LTS would not write there.
+    /// The row is invalid: a column is missing or has a value that LTS would not write.
     RowUnreadable = "ROW_UNREADABLE",
-    /// Its parameters are not a JSON object, so the job would run without them.
+    /// The parameters are not a JSON object, so the job would run without them.
     ParamsUnreadable = "PARAMS_UNREADABLE",
-    /// A value breaks a bound of Raftsman, such as a name of more than 64 characters; the message names the field.
+    /// A value exceeds a Raftsman limit, such as 64 characters for a name; the message names the field.
     FieldInvalid = "FIELD_INVALID",
-    /// The expression has not the 6 or 7 fields of Quartz: it could not be read before either, so it never fired.
+    /// The expression does not have the 6 or 7 fields that Quartz requires, so it never fired.
     CronNotQuartz = "CRON_NOT_QUARTZ",
-    /// The expression cannot be read; the message says why.
+    /// The expression is invalid; the message explains why.
     CronInvalid = "CRON_INVALID",
     /// The expression never fires again.
     CronNoFuture = "CRON_NO_FUTURE",
-    /// All its cycles are over, or the one that executes is the last.
+    /// All cycles have finished, or the last one is executing.
     RepeatFinished = "REPEAT_FINISHED",
-    /// A job with this task id and node group came before: from an earlier row, or from a table that takes precedence.
+    /// An earlier row, or a table that takes precedence, has a job with this task id and node group.
     DuplicateKey = "DUPLICATE_KEY",
-    /// It executed when it was exported: let LTS finish it, then export again.
+    /// The job was executing during the export. Let LTS finish it, then export again.
     Executing = "EXECUTING",
-    /// A cycle of a periodic job whose template is in none of the files, or is not carried itself.
+    /// The row is a cycle of a periodic job whose template is missing from the files or was skipped.
     TemplateNotCarried = "TEMPLATE_NOT_CARRIED",
-    /// The cluster refused the job; the message has its reason.
+    /// The cluster rejected the job; the message has the reason.
     ClusterRefused = "CLUSTER_REFUSED",
-    /// Nothing was tried: the cluster could not be reached any more. Run the import again.
+    /// The job was not submitted because the cluster became unreachable. Run the import again.
     NotTried = "NOT_TRIED",
 
-    /// It was due before the import and runs at once.
+    /// The job was due before the import and runs immediately.
     OverdueRunsNow = "OVERDUE_RUNS_NOW",
-    /// The waiting cycle was due before the import and does not run; the schedule goes on with its next instant.
+    /// The waiting cycle was due before the import and is skipped; the schedule continues at its next
+    /// occurrence.
     OverdueCycleSkipped = "OVERDUE_CYCLE_SKIPPED",
-    /// The waiting cycle was a retry; the schedule goes on with a fresh run at its next instant.
+    /// The waiting cycle was a retry and is dropped; the schedule continues with a new run at its next
+    /// occurrence.
     RetryOfCycleDropped = "RETRY_OF_CYCLE_DROPPED",
-    /// Some retries were used up in LTS; it keeps the others.
+    /// The job used some of its retries in LTS and keeps the rest.
     RetriesUsed = "RETRIES_USED",
-    /// LTS's cap of retries for the whole cluster holds for it now as its own.
+    /// LTS's cluster-wide retry limit becomes this job's own limit.
     RetriesCapped = "RETRIES_CAPPED",
-    /// Cycles that ran in LTS are taken off its count.
+    /// Cycles that ran in LTS are subtracted from the repeat count.
     CountContinues = "COUNT_CONTINUES",
-    /// The first fire time is unknown: its grid begins at its trigger time.
+    /// The first fire time is unknown, so intervals are counted from the trigger time.
     GridGuessed = "GRID_GUESSED",
-    /// It did not wait for its previous cycle: LTS ran all that were missed, here at most 1,000 of them are caught up.
+    /// The job did not wait for its previous cycle. LTS ran all missed cycles; Raftsman catches up at most
+    /// 1,000.
     CatchUpBounded = "CATCH_UP_BOUNDED",
-    /// A tracker had locked the row when it was exported: make sure that no TaskTracker ran it.
+    /// A JobTracker had locked the row during the export. Check that no TaskTracker ran the job.
     Locked = "LOCKED",
-    /// A parameter was not text; its JSON text is carried.
+    /// A parameter was not a string and is imported as JSON text.
     ParamsConverted = "PARAMS_CONVERTED",
-    /// It asked for feedback and names no group of JobClients that could hear it.
+    /// The job requests feedback but names no JobClient group to receive it.
     FeedbackNotCarried = "FEEDBACK_NOT_CARRIED",
-    /// LTS ran the cron expression otherwise than it is written; it is carried as it ran.
+    /// LTS interpreted the cron expression differently from how it is written; the effective schedule is
+    /// imported.
     CronAsLtsRan = "CRON_AS_LTS_RAN",
-    /// It has a repeat count and no interval: LTS runs such a job once, and so does the cluster.
+    /// The job has a repeat count but no interval, so it runs once, as in LTS.
     RunsOnce = "RUNS_ONCE",
-    /// It was imported before with other options, or a repeat job at another time; it stays as it is.
+    /// The job was already imported with other options, or is a repeat job imported at another time; it is
+    /// not changed.
     ImportedOtherwise = "IMPORTED_OTHERWISE",
 
-    /// It does what no job can do here; the message names it.
+    /// The job depends on a feature that Raftsman does not have; the message names it.
     NoCounterpart = "NO_COUNTERPART",
-    /// Something of it has no counterpart here; the message names it.
+    /// A setting has no equivalent in Raftsman and is dropped; the message names it.
     NotCarried = "NOT_CARRIED",
-    /// Its schedule ran otherwise than it is written; it is carried as it ran.
+    /// The old scheduler interpreted the schedule differently from how it is written; the effective schedule
+    /// is imported.
     CronAsItRan = "CRON_AS_IT_RAN",
 }
 
-/// Those that no import from LTS has.
+/// The reasons that never occur in an import from LTS.
 pub const OF_OTHERS: [Reason; 3] = [Reason::NoCounterpart, Reason::NotCarried, Reason::CronAsItRan];
 
 impl fmt::Display for Reason {
@@ -101,7 +108,7 @@ impl fmt::Display for Reason {
     }
 }
 
-/// A reason with what is special about this row.
+/// A reason with the details for one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
     pub reason: Reason,

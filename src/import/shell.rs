@@ -1,11 +1,11 @@
-//! Scripts that do what another scheduler did with its settings.
+//! Helpers for generating the shell scripts that replace another scheduler's executors.
 
-/// A text as one word of a shell.
+/// Quotes `text` as one shell argument.
 pub fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// A script that hands `source` to an interpreter by its stdin, with arguments.
+/// Builds a script that runs `interpreter` with `arguments` and passes `source` on stdin.
 pub fn by_stdin(interpreter: &str, arguments: &str, source: &str) -> String {
     let mut end = "END_OF_SOURCE".to_owned();
     while source.lines().any(|line| line == end) {

@@ -1,5 +1,5 @@
-//! The job of LTS's `job_add_cmd`: its `Job` as JSON, in its own field names, and two that LTS did not have: `kind` and
-//! `timeZone`.
+//! Parses the job of LTS's `job_add_cmd` HTTP command: LTS's `Job` class as JSON, plus two fields that LTS
+//! does not have, `kind` and `timeZone`.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::domain::{FieldError, Timestamp};
 use crate::import::{Record, Tables as _, snake};
 use crate::wire::{pb, timestamp};
 
-/// What decides something here.
+/// The fields that affect the job.
 const FIELDS: [&str; 15] = [
     "taskId",
     "taskTrackerNodeGroup",
@@ -30,7 +30,8 @@ const FIELDS: [&str; 15] = [
     "kind",
     "timeZone",
 ];
-/// What LTS's clients and consoles send besides: what the getters of its `Job` compute, and its stored form, `JobPo`.
+/// Other fields that LTS clients and consoles send: values computed by the getters of `Job`, and the fields
+/// of its stored form, `JobPo`.
 const BESIDES: [&str; 15] = [
     "cron",
     "repeatable",
@@ -49,10 +50,10 @@ const BESIDES: [&str; 15] = [
     "lastGenerateTriggerTime",
 ];
 
-/// The job that LTS's JSON means at `now`.
+/// Converts LTS's job JSON to a job, as of `now`.
 ///
 /// # Errors
-/// What is wrong, under the name of LTS's parameter.
+/// Describes the problem under the name of LTS's parameter, `job`.
 pub fn job_of_command(text: &str, options: &Options, now: Timestamp) -> Result<pb::Job, FieldError> {
     let wrong = |problem: String| FieldError::new("job", problem);
     let object = match serde_json::from_str(text) {
@@ -64,8 +65,8 @@ pub fn job_of_command(text: &str, options: &Options, now: Timestamp) -> Result<p
     let unknown: Vec<&str> =
         object.keys().filter(|name| !known.contains(&snake(name))).map(String::as_str).collect();
     if !unknown.is_empty() {
-        // A mistyped cronExpression would be a job that runs at once, and once.
-        let problem = format!("has no field {}; there are {}", unknown.join(", "), FIELDS.join(", "));
+        // Without this check, a misspelled cronExpression would create a job that runs once, immediately.
+        let problem = format!("has unknown fields: {}; valid fields are {}", unknown.join(", "), FIELDS.join(", "));
         return Err(wrong(problem));
     }
     let record = Record::of_json(object, Table::SHAPE);
@@ -75,7 +76,7 @@ pub fn job_of_command(text: &str, options: &Options, now: Timestamp) -> Result<p
     }
     if row.need_feedback && row.submit_node_group.is_empty() {
         return Err(wrong(
-            "submitNodeGroup is missing: it is told the outcome that needFeedback asks for".into(),
+            "submitNodeGroup is missing; needFeedback requires a group to deliver the result to".into(),
         ));
     }
     let options = Options {
@@ -86,7 +87,8 @@ pub fn job_of_command(text: &str, options: &Options, now: Timestamp) -> Result<p
     };
     let carried = convert(&row, false, now, &options, &mut Vec::new()).map_err(|note| wrong(note.message))?;
     let mut job = carried.job;
-    // A new job begins when it is told to, or now; only an old one is on a grid.
+    // A new job starts at its trigger time, or now. Only imported jobs are aligned to an earlier first fire
+    // time.
     if let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule {
         repeat.first_time = row.trigger_time.map(|at| timestamp(Timestamp::from_millis(at)));
     }
@@ -110,13 +112,13 @@ mod tests {
         let text = r#"{"taskId":"t_1","taskTrackerNodeGroup":"trade","extParams":{"city":"北京"},"priority":7,
             "maxRetryTimes":3,"cronExpression":"0 0/1 * * * ?","replaceOnExist":true,"relyOnPrevCycle":false,
             "kind":"order","timeZone":"Asia/Shanghai","needFeedback":true,"submitNodeGroup":"web"}"#;
-        let job = job(text).expect("it is right");
+        let job = job(text).expect("the input is valid");
         assert_eq!((job.task_id.as_str(), job.node_group.as_str(), job.priority), ("t_1", "trade", Some(7)));
         assert_eq!(job.params.get("city").map(String::as_str), Some("北京"));
         assert_eq!((job.on_conflict(), job.rely_on_previous_cycle), (pb::OnConflict::Replace, Some(false)));
         assert_eq!(job.retry.map(|retry| retry.retries_max), Some(3));
         assert_eq!((job.need_feedback, job.submit_node_group.as_str()), (true, "web"));
-        let Some(pb::job::Schedule::Cron(cron)) = job.schedule else { panic!("a cron job") };
+        let Some(pb::job::Schedule::Cron(cron)) = job.schedule else { panic!("expected a cron job") };
         assert_eq!((job.kind.as_str(), cron.time_zone.as_str()), ("order", "Asia/Shanghai"));
     }
 
@@ -126,8 +128,8 @@ mod tests {
             let text = format!(
                 r#"{{"taskId":"t","taskTrackerNodeGroup":"g","repeatCount":3,"repeatInterval":50{extra}}}"#
             );
-            let Some(pb::job::Schedule::Repeat(repeat)) = job(&text).expect("it is right").schedule else {
-                panic!("a repeat job")
+            let Some(pb::job::Schedule::Repeat(repeat)) = job(&text).expect("the input is valid").schedule else {
+                panic!("expected a repeat job")
             };
             (repeat.count, repeat.first_time.map(|at| at.seconds))
         };
@@ -139,12 +141,12 @@ mod tests {
     fn a_mistyped_field_is_named_and_all_that_ltss_clients_send_is_taken() {
         let typo = r#"{"taskId":"t","taskTrackerNodeGroup":"g","cronExpresion":"0 0 2 * * ?","prio":null}"#;
         let told = job(typo).unwrap_err();
-        assert!(told.starts_with("job: has no field cronExpresion, prio; there are taskId, "), "{told}");
-        // As LTS 1.7 writes its Job: with what its getters compute.
+        assert!(told.starts_with("job: has unknown fields: cronExpresion, prio; valid fields are taskId, "), "{told}");
+        // LTS 1.7 serializes a Job together with the values that its getters compute.
         let whole = r#"{"cron":false,"extParams":{"a":"b"},"maxRetryTimes":0,"needFeedback":false,"priority":100,
             "relyOnPrevCycle":true,"repeatCount":0,"repeatable":false,"replaceOnExist":false,"taskId":"t",
             "taskTrackerNodeGroup":"g"}"#;
-        let schedule = job(whole).expect("it is right").schedule;
+        let schedule = job(whole).expect("the input is valid").schedule;
         assert!(matches!(schedule, Some(pb::job::Schedule::RealTime(_))), "{schedule:?}");
         assert!(job(r#"{"task_id":"t","TASK_TRACKER_NODE_GROUP":"g","gmt_created":1}"#).is_ok());
     }

@@ -1,7 +1,7 @@
-//! A row of LTS as a job of Raftsman.
+//! Converts an LTS row to a Raftsman job.
 //!
-//! Kept: names, priority, parameters, schedule, retries that are left, `relyOnPrevCycle`, the zone and LTS's rule for
-//! changes of the clocks. A row that would mean something else here is refused with a reason rather than guessed at.
+//! The conversion preserves names, priority, parameters, the schedule, remaining retries, `relyOnPrevCycle`,
+//! the time zone and LTS's DST rule. A row whose meaning would change is rejected with a reason.
 
 use std::collections::BTreeMap;
 
@@ -16,25 +16,26 @@ use crate::domain::{
 use crate::import::{Carried, Grid, Note, Reason, Zone, cron, quartz, six_fields};
 use crate::wire::{JSON, pb};
 
-/// What LTS's rows do not say.
+/// The import settings that LTS rows do not contain.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The kind of every job, unless one of the next two says otherwise.
+    /// The default job kind. `kind_param` and `kinds_by_group` take precedence, in that order.
     pub kind: String,
-    /// The kind of the jobs of a node group.
+    /// The job kind for each node group.
     pub kinds_of_groups: BTreeMap<String, String>,
-    /// The parameter whose text is the kind: what LTS's users dispatched by.
+    /// The parameter whose value is the kind. LTS applications typically dispatch on such a parameter.
     pub kind_param: Option<String>,
-    /// Whether the parameters are the payload too, as a JSON object.
+    /// Whether to also pass the parameters as the payload, as a JSON object.
     pub params_as_payload: bool,
-    /// The zone of the JVMs of the old JobTrackers; needed for cron jobs.
+    /// The time zone of the old JobTrackers' JVMs. Cron jobs require it.
     pub time_zone: Option<String>,
     pub dst: DstRule,
     /// LTS's `job.max.retry.times`.
     pub retries_max: u32,
     /// LTS's `jobtracker.job.retry.interval.millis`.
     pub retry_delay: Millis,
-    /// Whether a cron expression is new and means what it says. One that LTS ran is carried as it ran.
+    /// Whether cron expressions are new and should be read as written. Otherwise they are imported as LTS
+    /// interpreted them.
     pub cron_is_new: bool,
 }
 
@@ -55,8 +56,10 @@ impl Default for Options {
 }
 
 impl Options {
+    /// Validates the options.
+    ///
     /// # Errors
-    /// One violation for each option that is wrong, named as the command line names it.
+    /// Returns one error for each invalid option, named after its command-line flag.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
         let mut wrong = Vec::new();
         let kinds = self.kinds_of_groups.values().chain([&self.kind]);
@@ -76,8 +79,8 @@ impl Options {
     }
 }
 
-/// The job of a row that may be carried, and what is not quite as it was; `executes` tells that a cycle of it ran at the
-/// export.
+/// Converts a row and adds a note for each difference in behavior. `is_executing` means that one of the job's
+/// cycles was running during the export.
 pub(super) fn convert(
     row: &Row,
     executes: bool,
@@ -160,7 +163,8 @@ fn by_calendar(
     cron(written.to_owned(), &zone, now)
 }
 
-/// What is left of its count goes on, on the grid of its first fire. LTS counts only cycles that ran.
+/// Converts a repeat schedule. The remaining count continues at intervals from the first fire time. LTS
+/// counts only cycles that ran.
 fn repeat(
     repeat: Repeat,
     executes: bool,
@@ -171,13 +175,13 @@ fn repeat(
     let remaining = match u64::try_from(repeat.count) {
         Err(_) => None,
         Ok(count) if over >= count => {
-            let told = format!("{} of {count} cycles are over", repeat.repeated);
+            let told = format!("{} of {count} cycles have finished", repeat.repeated);
             return Err(Note::new(Reason::RepeatFinished, told));
         }
         Ok(count) => Some(count - over),
     };
     if let (Some(remaining), true) = (remaining, over > 0) {
-        notes.push(Note::new(Reason::CountContinues, format!("{remaining} of {} are left", repeat.count)));
+        notes.push(Note::new(Reason::CountContinues, format!("{remaining} of {} cycles remain", repeat.count)));
     }
     if repeat.first_fire.is_none() {
         notes.push(Note::new(Reason::GridGuessed, "__LTS_Repeat_Job_First_Fire_Time is not set"));
@@ -193,9 +197,9 @@ fn retries(row: &Row, options: &Options, notes: &mut Vec<Note>) -> RetryPolicy {
     let allowed = wanted.min(options.retries_max);
     if allowed < wanted {
         notes
-            .push(Note::new(Reason::RetriesCapped, format!("{wanted} were asked for, {allowed} were given")));
+            .push(Note::new(Reason::RetriesCapped, format!("{wanted} requested, limited to {allowed}")));
     }
-    // A periodic job starts each cycle with all of them.
+    // A periodic job starts each cycle with all of its retries.
     let used = if row.is_periodic() { 0 } else { row.retry_times.min(allowed) };
     if used > 0 {
         notes.push(Note::new(Reason::RetriesUsed, format!("{used} of {allowed}")));
@@ -207,7 +211,7 @@ fn payload(row: &Row, options: &Options) -> (Bytes, String) {
     if !options.params_as_payload {
         return (Bytes::new(), String::new());
     }
-    let json = serde_json::to_vec(&row.params.texts).expect("a map of texts can be written as JSON");
+    let json = serde_json::to_vec(&row.params.texts).expect("a map of strings is serializable");
     (json.into(), JSON.into())
 }
 
@@ -233,7 +237,7 @@ mod tests {
     }
 
     fn left(columns: &[(&str, &str)], options: &Options) -> &'static str {
-        convert(&row(columns), false, NOW, options, &mut Vec::new()).expect_err("it is left").reason.as_str()
+        convert(&row(columns), false, NOW, options, &mut Vec::new()).expect_err("the row is skipped").reason.as_str()
     }
 
     fn in_zone(zone: &str) -> Options {
@@ -242,16 +246,16 @@ mod tests {
 
     fn repeat_of(carried: &Carried, now: Timestamp) -> (Option<i64>, u64) {
         let Some(pb::job::Schedule::Repeat(repeat)) = carried.at(now).schedule else {
-            panic!("a repeat job")
+            panic!("expected a repeat job")
         };
-        let first = crate::wire::read_timestamp(repeat.first_time.expect("it begins")).expect("an instant");
+        let first = crate::wire::read_timestamp(repeat.first_time.expect("the job has a first time")).expect("the time is valid");
         (repeat.count, first.as_millis())
     }
 
     #[test]
     fn a_row_that_says_nothing_has_ltss_defaults() {
         let (carried, notes) = carried(&[], &Options::default());
-        let spec = parse_job(carried.job, NOW).expect("it is right");
+        let spec = parse_job(carried.job, NOW).expect("the input is valid");
         assert_eq!((spec.priority, spec.retry.retries_max, spec.kind.as_str()), (100, 0, "lts"));
         assert_eq!((spec.schedule, spec.rely_on_previous_cycle), (Schedule::RealTime, true));
         assert_eq!(spec.retry.backoff, Backoff::Fixed(Millis::from_secs(30)));
@@ -268,17 +272,18 @@ mod tests {
         assert_eq!(free.job.misfire, Some(MisfirePolicy::CatchUp(1000).into()));
     }
 
-    /// The measured behaviour of LTS: in the gap nothing, in the overlap the second pass.
+    /// This is the measured behavior of LTS: it skips times in a DST gap, and runs on the second pass of a
+    /// repeated hour.
     #[test]
     fn a_cron_has_the_zone_of_the_jvms_and_ltss_rule_for_changes_of_the_clocks() {
         let fires = |expression: &str, after: &str, count| {
             let (carried, _) = carried(&[("cron_expression", expression)], &in_zone("America/New_York"));
-            let Schedule::Cron(cron) = parse_job(carried.job, NOW).expect("it is right").schedule else {
-                panic!("a cron job")
+            let Schedule::Cron(cron) = parse_job(carried.job, NOW).expect("the input is valid").schedule else {
+                panic!("expected a cron job")
             };
             assert_eq!(cron.dst, DstRule::SkipSecond);
             let after = after.parse().expect("a time");
-            let instants = PreparedCron::new(&cron).expect("it is right").next_after(after, count);
+            let instants = PreparedCron::new(&cron).expect("the input is valid").next_after(after, count);
             instants.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
         let spring = fires("0 30 2 * * ?", "2024-03-09T08:00:00Z", 1);
@@ -291,7 +296,7 @@ mod tests {
     fn a_cron_that_lts_ran_otherwise_than_it_says_is_carried_as_it_ran() {
         let expression = |carried: Carried| match carried.job.schedule {
             Some(pb::job::Schedule::Cron(cron)) => (cron.expression, cron.time_zone),
-            _ => panic!("a cron job"),
+            _ => panic!("expected a cron job"),
         };
         let written = [("cron_expression", "0 0 9 ? * MON-FRI/2")];
         let (ran, notes) = carried(&written, &in_zone("GMT+8"));
@@ -305,7 +310,7 @@ mod tests {
     fn a_repeat_count_without_an_interval_runs_once() {
         let (once, notes) =
             carried(&[("repeat_count", "3"), ("trigger_time", "1900000000000")], &Options::default());
-        let schedule = parse_job(once.job, NOW).expect("it is right").schedule;
+        let schedule = parse_job(once.job, NOW).expect("the input is valid").schedule;
         assert_eq!(schedule, Schedule::TriggerTime(Timestamp::from_millis(1_900_000_000_000)));
         assert_eq!(notes, ["RUNS_ONCE"]);
     }
@@ -339,15 +344,16 @@ mod tests {
         let (carried, notes) = carried(&columns, &Options::default());
         assert_eq!(notes, ["COUNT_CONTINUES"]);
         assert_eq!(repeat_of(&carried, NOW), (Some(7), first + 11 * 60_000));
-        // Submitted an hour later it is on the same grid, and never before the submit is done.
+        // Submitted an hour later, the job keeps its alignment, and its first run is never before the
+        // submission completes.
         let later = NOW + Millis::from_secs(3600);
         assert_eq!(repeat_of(&carried, later), (Some(7), first + 71 * 60_000));
         let close = Timestamp::from_millis(first + 71 * 60_000 - 1);
         assert_eq!(repeat_of(&carried, close), (Some(7), first + 72 * 60_000));
         let mut notes = Vec::new();
         let executing =
-            convert(&row(&columns), true, NOW, &Options::default(), &mut notes).expect("it goes on");
-        assert_eq!(repeat_of(&executing, NOW).0, Some(6), "the cycle that executes counts");
+            convert(&row(&columns), true, NOW, &Options::default(), &mut notes).expect("cycles remain");
+        assert_eq!(repeat_of(&executing, NOW).0, Some(6), "the executing cycle counts as run");
     }
 
     #[test]
@@ -411,7 +417,7 @@ mod tests {
         let mut long_row = row(&[]);
         long_row.node_group = long;
         let note =
-            convert(&long_row, false, NOW, &Options::default(), &mut Vec::new()).expect_err("it is left");
+            convert(&long_row, false, NOW, &Options::default(), &mut Vec::new()).expect_err("the row is skipped");
         assert_eq!(note.reason, Reason::FieldInvalid);
         assert!(note.message.starts_with("node_group: has 65 characters"), "{}", note.message);
     }
@@ -420,7 +426,7 @@ mod tests {
     fn options_that_are_wrong_are_named_as_the_command_line_names_them() {
         let options = Options { kind: String::new(), ..in_zone("Mars/Olympus") };
         let wrong: Vec<String> =
-            options.check().expect_err("both are wrong").iter().map(ToString::to_string).collect();
+            options.check().expect_err("both options are invalid").iter().map(ToString::to_string).collect();
         assert!(
             wrong[0].starts_with("--kind: is empty") && wrong[1].starts_with("--time-zone: "),
             "{wrong:?}"

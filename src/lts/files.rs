@@ -1,4 +1,5 @@
-//! One small queue as databases, their tools and spreadsheets save it: `testdata/exports`, named after who wrote them.
+//! Tests the file readers on one small queue as exported by different tools. The files in `testdata/exports`
+//! are named after the tool or the defect.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -16,7 +17,7 @@ fn parts(bytes: &[u8]) -> Vec<Part> {
     read::<Table>(bytes, How::default()).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// What becomes of the rows: the jobs, or why there is none.
+/// Plans the import of a file and returns each row's number, task id and disposition.
 fn fates(bytes: &[u8]) -> Vec<(usize, String, Fate)> {
     let mut parts = parts(bytes);
     parts
@@ -62,10 +63,10 @@ fn a_file_that_is_packed_or_in_another_character_set_gives_the_same() {
     let (clean, file) = (clean(), export("heidisql.csv"));
     let text = std::str::from_utf8(&file).expect("it is UTF-8");
     let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packer.write_all(&file).expect("it is packed");
-    assert_eq!(fates(&packer.finish().expect("it is packed")), clean);
+    packer.write_all(&file).expect("compression succeeds");
+    assert_eq!(fates(&packer.finish().expect("compression succeeds")), clean);
     for set in ["gbk", "gb18030"] {
-        let encoding = encoding_rs::Encoding::for_label(set.as_bytes()).expect("it is known");
+        let encoding = encoding_rs::Encoding::for_label(set.as_bytes()).expect("the encoding exists");
         let bytes = encoding.encode(text).0;
         assert_eq!(fates(&bytes), clean, "{set}");
         assert!(parts(&bytes)[0].assumed.iter().any(|told| told.contains("guessed; --encoding")), "{set}");
@@ -86,8 +87,8 @@ fn what_was_assumed_is_told() {
     assert_eq!(told("mysql_batch.csv"), "");
     assert_eq!(told("heidisql.csv"), "separated by semicolons");
     assert_eq!(told("excel_unicode_text.csv"), "UTF-16LE");
-    assert_eq!(told("title_row.csv"), "the columns' names are in row 2");
-    assert_eq!(told("excel.xlsx"), "the columns' names are in row 2, sheet Sheet1");
+    assert_eq!(told("title_row.csv"), "the header is in row 2");
+    assert_eq!(told("excel.xlsx"), "the header is in row 2, sheet Sheet1");
 }
 
 #[test]
@@ -109,14 +110,14 @@ fn an_export_that_lost_a_column_is_refused_and_a_small_selection_is_not() {
         |bytes: &[u8], table| parts(bytes)[0].check_columns(&table).map_err(|error| error.to_string());
     let renamed = lacks(&export("renamed_column.csv"), Table::Cron).expect_err("ext_params is missing");
     assert!(renamed.starts_with("has no column ext_params"), "{renamed}");
-    assert!(renamed.ends_with("; params is none of LTS's"), "{renamed}");
+    assert!(renamed.ends_with("; unknown columns: params (not used by LTS)"), "{renamed}");
     let without = String::from_utf8(export("datagrip.csv")).expect("text").replace("cron_expression", "");
     assert!(lacks(without.as_bytes(), Table::Executable).is_err());
     let selected = b"task_id,task_tracker_node_group,trigger_time\na,g,1\n";
     assert_eq!(lacks(selected, Table::Executable), Ok(()));
 }
 
-/// One row of a table with these columns beside its names.
+/// Reads a one-row table that has these columns after the task id and node group.
 fn row(columns: &str, cells: &str) -> Record {
     let text = format!("task_id,task_tracker_node_group,{columns}\nt,g,{cells}\n");
     parts(text.as_bytes())[0].rows[0].clone()
@@ -134,7 +135,7 @@ fn null_has_many_names_and_a_job_may_be_called_so() {
 #[test]
 fn what_a_spreadsheet_did_to_a_long_number_is_seen() {
     for text in ["2.02011E+16", "\"2,02011E+16\"", "2E+16"] {
-        let damage = row("real_task_id", text).damage().unwrap_or_default().to_owned();
+        let damage = row("a spreadsheet truncated a long number", text).damage().unwrap_or_default().to_owned();
         assert!(damage.contains("a spreadsheet shortened a long number"), "{text}: {damage}");
     }
     assert!(row("trigger_time", "1.79516E+12").damage().is_some());
@@ -156,7 +157,7 @@ fn rows_that_are_too_long_or_too_short_or_lost_their_characters_are_seen() {
     assert_eq!(damage(&format!("{names}t,g,0 0 9 ? * MON\n")), None);
     assert!(damage(&format!("{names}????,g,,\n")).is_some_and(|told| told.contains("utf8mb4")));
     let cut = [format!("{names}订单对账订单对账订单").as_bytes(), b"\xe8\xae,g,,\n"].concat();
-    assert!(parts(&cut)[0].rows[0].damage().is_some_and(|told| told.contains("cannot be read")));
+    assert!(parts(&cut)[0].rows[0].damage().is_some_and(|told| told.contains("cannot be decoded")));
 }
 
 #[test]
@@ -185,7 +186,7 @@ fn all(text: &str, dialect: Dialect) -> Vec<Vec<(String, String)>> {
 }
 
 fn error(bytes: &[u8]) -> String {
-    read::<Table>(bytes, How::default()).expect_err("it cannot be read").to_string()
+    read::<Table>(bytes, How::default()).expect_err("the file is invalid").to_string()
 }
 
 #[test]
@@ -232,7 +233,7 @@ fn a_short_row_has_fewer_columns_and_the_next_is_whole() {
 
 #[test]
 fn what_is_no_table_says_what_is_wrong() {
-    assert_eq!(error(b"id,name\n1,2\n"), "has no column task_id: a line at its top must name LTS's columns");
+    assert_eq!(error(b"id,name\n1,2\n"), "has no column task_id; a header row at the top must name LTS's columns");
     assert!(error(b"task_id;name\n1;2\n").starts_with("has no column task_tracker_node_group"));
     assert!(error(b"[1]").contains("neither an array of rows"));
     assert!(error(b"{\"task_id\":\"a\"}\n7\n").starts_with("line 2 is not a JSON object"));
@@ -242,6 +243,6 @@ fn what_is_no_table_says_what_is_wrong() {
     );
     assert!(error(b"<?xml version=\"1.0\"?>").starts_with("is XML or HTML"));
     assert!(error(b"PK\x03\x04rubbish").starts_with("cannot be read as a workbook"));
-    assert!(error(&[0x1f, 0x8b, 0, 0]).starts_with("cannot be unpacked"));
+    assert!(error(&[0x1f, 0x8b, 0, 0]).starts_with("cannot be decompressed"));
     assert!("klingon".parse::<Encoding>().is_err() && "GBK".parse::<Encoding>().is_ok());
 }

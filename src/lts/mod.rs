@@ -1,8 +1,10 @@
-//! LTS's own shapes: its tables as its databases export them, its job as its JSON writes it; and what becomes of them here.
+//! Converts LTS data to Raftsman jobs: table exports from its databases, and the job JSON of its HTTP
+//! command.
 //!
-//! Pure: texts and the time come in, jobs and reasons go out. `table` names the tables, `row` says what a row means in LTS,
-//! `convert` makes a job of it, `plan` decides the fate of every row of all files, `command` reads the job of LTS's HTTP
-//! command. Not here: how a file is read (`import`), who submits (`cli`), who serves (`rpc`).
+//! The conversion is pure: its inputs are the file contents and the current time. `table` identifies the
+//! tables, `row` interprets a row, `convert` builds a job from it, `plan` decides which rows to import, and
+//! `command` parses the HTTP command's job. `import` reads the files, `cli` submits the jobs, and `rpc`
+//! serves the HTTP command.
 
 mod command;
 mod convert;

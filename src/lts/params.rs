@@ -1,20 +1,20 @@
-//! LTS's `extParams`: a JSON object of texts, in a text column.
+//! Parses LTS's `extParams`, a JSON object of strings stored in a text column.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-/// Parameters as Raftsman has them, and which of them were not text.
+/// The parameters as strings, and the names of those that had to be converted from another JSON type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Params {
     pub(super) texts: BTreeMap<String, String>,
     pub(super) converted: Vec<String>,
 }
 
-/// Reads the column; NULL and an empty text are no parameters.
+/// Parses the column. NULL and an empty string mean that there are no parameters.
 ///
 /// # Errors
-/// What is wrong with the text.
+/// Fails if the text is not a JSON object.
 pub(super) fn read(column: Option<&str>) -> Result<Params, String> {
     let Some(text) = column.map(str::trim).filter(|text| !text.is_empty()) else {
         return Ok(Params::default());
@@ -22,14 +22,14 @@ pub(super) fn read(column: Option<&str>) -> Result<Params, String> {
     let object = match serde_json::from_str(text) {
         Ok(Value::Object(object)) => object,
         Ok(Value::Null) => return Ok(Params::default()),
-        Ok(_) => return Err("is JSON, but not an object of texts".into()),
+        Ok(_) => return Err("is JSON, but not an object of strings".into()),
         Err(error) => return Err(format!("is not JSON: {error}")),
     };
     let mut params = Params::default();
     for (name, value) in object {
         let text = match value {
             Value::String(text) => text,
-            // LTS hands a parameter that is null to the runner as none.
+            // LTS passes a null parameter to the runner as absent.
             Value::Null => continue,
             other => {
                 params.converted.push(name.clone());

@@ -1,8 +1,8 @@
-//! The fate of every row of all files: carried, folded into its template, or left with a reason.
+//! Plans an LTS import: each row is imported, merged into its template, or skipped with a reason.
 //!
-//! In LTS a periodic job has a template and, while it waits, a row for its next cycle in the executable queue. Here it is one
-//! job, so such rows are folded. Where tables contradict each other, what LTS would have run wins: cron, repeat, one-shot,
-//! suspended.
+//! In LTS, a periodic job has a template and, while it waits, a row for its next cycle in the executable
+//! queue. In Raftsman it is one job, so the cycle rows are merged. If tables conflict, the row that LTS would
+//! have run takes precedence, in this order: cron, repeat, one-time, suspended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::import::{Entry, Fate, Note, Plan, Reason, Record};
 
 type Key = (String, String);
 
-/// A row on its way to its fate.
+/// A row and its plan entry while the plan is being built.
 struct Item {
     table: Table,
     entry: Entry,
@@ -46,23 +46,23 @@ impl Item {
         self.entry.fate = Fate::Left(Note::new(reason, message));
     }
 
-    /// The name of the job that it is of.
+    /// Returns the node group and task id of the row's job.
     fn key(&self) -> Option<Key> {
         self.row.as_ref().map(|row| (row.node_group.clone(), row.real_task_id.clone()))
     }
 }
 
-/// What is known while the tables are gone through.
+/// The state that accumulates while the tables are processed.
 struct Desk<'a> {
     options: &'a Options,
     now: Timestamp,
     executing: BTreeSet<Key>,
-    /// Jobs that have a template: whether it is carried, and whether it is paused.
+    /// For each job that has a template, whether the template is imported.
     templates: BTreeMap<Key, bool>,
     taken: BTreeMap<Key, Table>,
 }
 
-/// Decides about the rows of all files as they stand at `now`.
+/// Plans the import of all rows of all files as of `now`.
 pub fn plan(files: &[(Arc<str>, Table, Vec<Record>)], options: &Options, now: Timestamp) -> Plan {
     let read = |(file, table, records): &(Arc<str>, Table, Vec<Record>)| {
         let items = records.iter().map(|record| Item::read(file, table, record));
@@ -74,9 +74,10 @@ pub fn plan(files: &[(Arc<str>, Table, Vec<Record>)], options: &Options, now: Ti
     let (templates, taken) = (BTreeMap::new(), BTreeMap::new());
     let mut desk = Desk { options, now, executing: executing.collect(), templates, taken };
     for item in items.iter_mut().filter(|item| item.table == Table::Executing && item.row.is_some()) {
-        item.leave(Reason::Executing, "it was in lts_executing_job_queue");
+        item.leave(Reason::Executing, "the job was in lts_executing_job_queue");
     }
-    // Suspended templates come last of all that is carried, but a cycle of one is folded as any other.
+    // Suspended templates have the lowest precedence, but are processed before the cycles so that their
+    // cycles are merged too.
     for table in [Table::Cron, Table::Repeat] {
         desk.each(&mut items, |item| item.table == table, Desk::template);
     }
@@ -128,12 +129,12 @@ impl<'a> Desk<'a> {
 
     fn one_shot(&mut self, item: &mut Item, row: &Row, key: Key) {
         if self.executing.contains(&key) {
-            return item.leave(Reason::Executing, "it is in lts_executing_job_queue too");
+            return item.leave(Reason::Executing, "the job is also in lts_executing_job_queue");
         }
         self.carry(item, row, key);
     }
 
-    /// The waiting cycle of a periodic job.
+    /// Merges the waiting cycle of a periodic job into its template.
     fn cycle(&mut self, item: &mut Item, row: &Row, key: Key) {
         match self.templates.get(&key) {
             None => {
@@ -141,7 +142,7 @@ impl<'a> Desk<'a> {
                 let problem = format!("no file has a template {task:?} in node group {group:?}");
                 return item.leave(Reason::TemplateNotCarried, problem);
             }
-            Some(false) => return item.leave(Reason::TemplateNotCarried, "its template is left"),
+            Some(false) => return item.leave(Reason::TemplateNotCarried, "its template was skipped"),
             Some(true) => {}
         }
         item.entry.fate = Fate::Folded;
@@ -157,7 +158,7 @@ impl<'a> Desk<'a> {
     fn carry(&mut self, item: &mut Item, row: &Row, key: Key) {
         if let Some(table) = self.taken.get(&key) {
             let (group, task) = key;
-            let problem = format!("{task:?} in node group {group:?} is carried from the {table} queue");
+            let problem = format!("{task:?} in node group {group:?} is already imported from the {table} queue");
             return item.leave(Reason::DuplicateKey, problem);
         }
         let executes = self.executing.contains(&key) && matches!(row.when, When::Repeat(_));

@@ -1,40 +1,40 @@
-//! What a row means in LTS: the `JobPo` of its five job tables.
+//! Parses a row of LTS's five job tables, which store its `JobPo` class.
 
 use std::collections::BTreeMap;
 
 use super::params::{self, Params};
 use crate::import::{Cells, Note, Reason, Record};
 
-/// Internal keys that say something about a job; the others are LTS's bookkeeping.
+/// The only key in `internal_ext_params` that affects a job. The others are LTS's bookkeeping.
 const FIRST_FIRE_TIME: &str = "__LTS_Repeat_Job_First_Fire_Time";
 
-/// When it runs.
+/// The schedule of an LTS job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum When {
-    /// Once: at its trigger time, or at once.
+    /// Runs once, at its trigger time or immediately.
     Once(Option<u64>),
     Cron(String),
     Repeat(Repeat),
 }
 
-/// A repeat job's grid and how far it is.
+/// The schedule and progress of a repeat job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Repeat {
     pub(super) interval: u64,
-    /// -1 repeats for ever.
+    /// The total number of cycles; -1 repeats forever.
     pub(super) count: i64,
-    /// Cycles that are over.
+    /// The number of finished cycles.
     pub(super) repeated: u64,
     pub(super) first_fire: Option<u64>,
     pub(super) trigger_time: Option<u64>,
 }
 
-/// One row.
+/// A parsed row of an LTS job table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) job_id: String,
     pub(super) task_id: String,
-    /// What its submitter called it: the task id without the suffix of an instance.
+    /// The task id that the submitter chose, without the suffix that LTS adds for each instance.
     pub(super) real_task_id: String,
     pub(super) node_group: String,
     pub(super) submit_node_group: String,
@@ -47,15 +47,17 @@ pub(super) struct Row {
     pub(super) rely_on_previous_cycle: bool,
     pub(super) need_feedback: bool,
     pub(super) is_running: bool,
-    /// A repeat count that comes to nothing, since there is no interval.
+    /// A repeat count that has no effect because there is no interval.
     pub(super) idle_count: Option<i64>,
 }
 
 impl Row {
+    /// Parses a record.
+    ///
     /// # Errors
-    /// The note for the report; it names every column that is wrong.
+    /// Returns a note for the report that names every invalid column.
     pub(super) fn read(record: &Record) -> Result<Row, Note> {
-        // In a damaged row the other columns are wrong too, or seem right.
+        // In a corrupt row, the other columns cannot be trusted even if they look valid.
         if let Some(damage) = record.damage() {
             return Err(Note::new(Reason::RowUnreadable, damage));
         }
@@ -97,7 +99,8 @@ impl Row {
         !matches!(self.when, When::Once(_))
     }
 
-    /// What a rerun of the import knows the row by: all that its submitter said, not what changes as it runs.
+    /// Returns the text from which the request id is hashed, so that a repeated import recognizes the row. It
+    /// covers the submitter's settings and excludes state that changes as the job runs.
     pub(super) fn content(&self) -> String {
         let when = match &self.when {
             When::Once(at) => format!("once {at:?}"),
@@ -117,7 +120,8 @@ impl Row {
     }
 }
 
-/// As LTS decides: a cron expression wins, then a count that is not 0 with an interval. A count without one is given back.
+/// Determines the schedule as LTS does: a cron expression takes precedence, then a nonzero count with an
+/// interval. A count without an interval is returned separately.
 fn when(
     cells: &mut Cells<'_>,
     internal: &BTreeMap<String, String>,
@@ -132,7 +136,7 @@ fn when(
     }
     let interval = cells.number("repeat_interval").unwrap_or(0);
     if count < -1 {
-        cells.wrong.push(format!("repeat_count is {count}; -1 or more"));
+        cells.wrong.push(format!("repeat_count is {count}; must be -1 or more"));
     }
     if interval == 0 {
         return (When::Once(trigger_time), Some(count));

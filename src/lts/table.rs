@@ -1,4 +1,4 @@
-//! Which of LTS's tables a file holds.
+//! Identifies which LTS table a file contains.
 
 use std::fmt;
 
@@ -11,11 +11,11 @@ pub enum Table {
     Cron,
     /// `lts_repeat_job_queue`: templates of repeat jobs.
     Repeat,
-    /// `lts_wjq_{group}`: one-shot jobs, and the next cycle of each periodic one.
+    /// `lts_wjq_{group}`: one-time jobs, and the next cycle of each periodic job.
     Executable,
     /// `lts_suspend_job_queue`: templates that the console paused.
     Suspend,
-    /// `lts_executing_job_queue`: what ran when it was exported.
+    /// `lts_executing_job_queue`: jobs that were running during the export.
     Executing,
 }
 
@@ -25,10 +25,10 @@ const WHOLE_NAMES: [(&str, Table); 4] = [
     ("lts_suspend_job_queue", Table::Suspend),
     ("lts_executing_job_queue", Table::Executing),
 ];
-/// The second is the name in early versions of LTS 1.6.
+/// The second prefix was used by early versions of LTS 1.6.
 const EXECUTABLE_PREFIXES: [&str; 2] = ["lts_wjq_", "lts_executable_job_queue"];
 
-/// How the names of LTS's other tables begin: logs, feedback, node groups, what the console draws.
+/// The name prefixes of LTS's other tables: logs, feedback, node groups and console statistics.
 const OTHERS: [&str; 6] = [
     "lts_job_log_po",
     "lts_fjq_",
@@ -38,7 +38,7 @@ const OTHERS: [&str; 6] = [
     "lts_admin_",
 ];
 
-/// The columns of all five.
+/// The columns of all five job tables.
 static SHAPE: Shape = Shape {
     of: "LTS",
     known: &[
@@ -101,7 +101,8 @@ impl Tables for Table {
         match self {
             Table::Cron => &["ext_params", "cron_expression"],
             Table::Repeat => &["ext_params", "repeat_count", "repeat_interval"],
-            // Without its schedule a cycle of a periodic job looks like a job that is to run at once.
+            // Without its schedule, a cycle of a periodic job would look like a job that should run
+            // immediately.
             Table::Executable => &["ext_params", "cron_expression", "trigger_time", "repeat_count"],
             Table::Suspend => &["ext_params", "cron_expression", "repeat_count"],
             Table::Executing => &[],

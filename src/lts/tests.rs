@@ -1,4 +1,4 @@
-//! The sample of `examples/lts-export`, row by row, and the rules between tables.
+//! Tests the LTS import against the sample in `examples/lts-export`, and the precedence rules between tables.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ fn options() -> Options {
 fn sample() -> Vec<(Arc<str>, Table, Vec<Record>)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/lts-export");
     let mut names: Vec<String> = std::fs::read_dir(&folder)
-        .expect("the sample is there")
+        .expect("the sample exists")
         .map(|entry| entry.expect("it can be read").file_name().into_string().expect("a plain name"))
         .filter(|name| Table::of_file(name).is_some())
         .collect();
@@ -41,7 +41,7 @@ fn every_row_of_the_sample_has_the_fate_that_it_always_had() {
     let left = count(|fate| matches!(fate, Fate::Left(_)));
     let rows = plan.entries.len();
     assert_eq!(carried + folded + left, rows);
-    let text = format!("{rows} rows: {carried} carried, {folded} folded, {left} left\n{}", told(&plan));
+    let text = format!("{rows} rows: {carried} imported, {folded} merged, {left} skipped\n{}", told(&plan));
     expect_test::expect_file!["testdata/sample.txt"].assert_eq(&text);
 }
 
@@ -67,7 +67,7 @@ fn the_sample_meets_every_reason_that_a_file_alone_can_have() {
 #[test]
 fn the_page_of_the_migration_lists_every_reason() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides/migrating-from-lts.md");
-    let page = std::fs::read_to_string(page).expect("the page is there");
+    let page = std::fs::read_to_string(page).expect("the guide exists");
     let missing: Vec<String> = Reason::ALL
         .iter()
         .filter(|reason| !OF_OTHERS.contains(reason))
@@ -111,13 +111,13 @@ fn the_next_cycle_and_the_instances_of_a_template_are_not_imported_again() {
     assert_eq!(
         fates(&files),
         [
-            r#"executable 1 "g" "c" folded"#,
-            r#"executable 2 "g" "c_1121-020000" folded"#,
-            r#"cron 1 "g" "c" carried"#
+            r#"executable 1 "g" "c" merged"#,
+            r#"executable 2 "g" "c_1121-020000" merged"#,
+            r#"cron 1 "g" "c" imported"#
         ]
     );
     let alone = fates(&files[..1]);
-    assert!(alone.iter().all(|fate| fate.ends_with("LEFT TEMPLATE_NOT_CARRIED")), "{alone:?}");
+    assert!(alone.iter().all(|fate| fate.ends_with("SKIPPED TEMPLATE_NOT_CARRIED")), "{alone:?}");
 }
 
 #[test]
@@ -128,13 +128,13 @@ fn where_tables_contradict_each_other_what_lts_would_have_run_wins() {
         rows(Table::Cron, &[CRON, CRON]),
     ];
     let expected = [
-        r#"suspend 1 "g" "c" LEFT DUPLICATE_KEY"#,
-        r#"executable 1 "g" "c" LEFT DUPLICATE_KEY"#,
-        r#"cron 1 "g" "c" carried"#,
-        r#"cron 2 "g" "c" LEFT DUPLICATE_KEY"#,
+        r#"suspend 1 "g" "c" SKIPPED DUPLICATE_KEY"#,
+        r#"executable 1 "g" "c" SKIPPED DUPLICATE_KEY"#,
+        r#"cron 1 "g" "c" imported"#,
+        r#"cron 2 "g" "c" SKIPPED DUPLICATE_KEY"#,
     ];
     assert_eq!(fates(&files), expected);
-    assert_eq!(fates(&files[..1]), [r#"suspend 1 "g" "c" carried suspended"#]);
+    assert_eq!(fates(&files[..1]), [r#"suspend 1 "g" "c" imported suspended"#]);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn what_executed_at_the_export_is_told_and_its_one_shot_is_not_carried_twice() {
     let files = [rows(Table::Executing, &[ONE_SHOT]), rows(Table::Executable, &[ONE_SHOT])];
     assert_eq!(
         fates(&files),
-        [r#"executing 1 "g" "c" LEFT EXECUTING"#, r#"executable 1 "g" "c" LEFT EXECUTING"#]
+        [r#"executing 1 "g" "c" SKIPPED EXECUTING"#, r#"executable 1 "g" "c" SKIPPED EXECUTING"#]
     );
 }
 

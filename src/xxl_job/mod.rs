@@ -1,8 +1,8 @@
-//! XXL-JOB's tables as databases export them, and what becomes of their jobs here.
+//! Converts exports of XXL-JOB's tables to Raftsman jobs.
 //!
-//! Pure: rows and the time come in, jobs and reasons go out. `table` names the tables, `row` says what a row means in XXL-JOB 2 and
-//! 3, `script` what it ran as GLUE, `plan` makes a job of each row or says why there is none. Not here: how a file is read
-//! (`import`), who submits (`cli`).
+//! The conversion is pure: its inputs are the rows and the current time. `table` identifies the tables, `row`
+//! interprets a row of XXL-JOB 2 or 3, `script` translates GLUE source code, and `plan` converts each row or
+//! records why it is skipped. `import` reads the files, and `cli` submits the jobs.
 
 mod plan;
 mod row;

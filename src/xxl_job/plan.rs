@@ -1,7 +1,7 @@
-//! The fate of every row of `xxl_job_info`: a job, or the reason why there is none.
+//! Plans an XXL-JOB import: converts each row of `xxl_job_info`, or records why it is skipped.
 //!
-//! What a job cannot be without, such as running on all executors at once, leaves it; what it can lose, such as its mails, is
-//! noted by its name and value.
+//! A job is skipped if it depends on an unsupported feature, such as running on all executors at once. A
+//! nonessential setting, such as email notification, is dropped and reported with its name and value.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,18 +15,18 @@ use crate::domain::{
 use crate::import::{Carried, Entry, Fate, Grid, Note, Plan, Reason, Record, Zone, quartz};
 use crate::wire::{duration, pb};
 
-/// What XXL-JOB's rows do not say.
+/// The import settings that XXL-JOB rows do not contain.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The node groups of executors by their numbers, where no file names them.
+    /// Node groups by executor id. They take precedence over the names in `xxl_job_group`.
     pub node_groups: BTreeMap<String, String>,
-    /// The node group of all others.
+    /// The node group for all other executors.
     pub node_group: Option<String>,
-    /// The kind of scripts.
+    /// The job kind for GLUE scripts.
     pub kind: String,
-    /// Whether jobs that ran on all executors at once run on one TaskTracker.
+    /// Whether to import jobs that ran on all executors at once. Each run then uses one TaskTracker.
     pub one_node: bool,
-    /// The zone of the JVM of the old scheduler, and its rule for changes of the clocks.
+    /// The time zone of the old scheduler's JVM, and its DST rule.
     pub zone: Zone,
     pub retry_delay: Millis,
 }
@@ -44,17 +44,17 @@ impl Default for Options {
     }
 }
 
-/// What is known beside a row.
+/// The context for converting rows.
 struct Desk<'a> {
     options: &'a Options,
     now: Timestamp,
-    /// The names of executors by their numbers.
+    /// Node group names by executor id.
     groups: BTreeMap<String, String>,
-    /// The jobs that start another one, by the other's id.
+    /// For each child job id, the ids of the jobs that start it.
     parents: BTreeMap<String, Vec<String>>,
 }
 
-/// Decides about the rows of all files as they stand at `now`.
+/// Plans the import of all rows of all files as of `now`.
 pub fn plan(files: &[(Arc<str>, Table, Vec<Record>)], options: &Options, now: Timestamp) -> Plan {
     let of_table = |wanted: Table| {
         let those = files.iter().filter(move |(_, table, _)| *table == wanted);
@@ -107,7 +107,7 @@ impl Desk<'_> {
 
     fn job(&self, row: &Row, group: &str, notes: &mut Vec<Note>) -> Result<Carried, Note> {
         if group.is_empty() {
-            let problem = format!("job_group is {}, and no file names it; --node-group does", row.group);
+            let problem = format!("job_group is {}, but no file has that executor's name; specify it with --node-group", row.group);
             return Err(Note::new(Reason::RowUnreadable, problem));
         }
         let (schedule, grid) = self.schedule(row, notes)?;
@@ -152,67 +152,69 @@ impl Desk<'_> {
             When::Never => {
                 let after =
                     self.parents.get(&row.id).map(|parents| format!("after job {}", parents.join(", ")));
-                let when = after.unwrap_or_else(|| "by hand or by the API".into());
-                let told = format!("schedule_type NONE: it ran {when}; submit it when it is to run");
+                let when = after.unwrap_or_else(|| "manually or through the API".into());
+                let told = format!("schedule_type NONE: the job ran {when}; submit it when it should run");
                 Err(Note::new(Reason::NoCounterpart, told))
             }
             When::Unknown(other) => {
-                Err(Note::new(Reason::NoCounterpart, format!("schedule_type {other} is not known")))
+                Err(Note::new(Reason::NoCounterpart, format!("unknown schedule_type {other}")))
             }
         }
     }
 
-    /// The kind and the payload.
+    /// Returns the job's kind and payload.
     fn work(&self, row: &Row) -> Result<(String, String), Note> {
         if row.glue_type == "BEAN" {
             return Ok((row.handler.clone(), row.param.clone()));
         }
         if row.source.is_empty() {
-            return Err(Note::new(Reason::RowUnreadable, "glue_source is missing: export it too"));
+            return Err(Note::new(Reason::RowUnreadable, "glue_source is missing; include it in the export"));
         }
         let script = script(&row.glue_type, &row.source, &row.param).ok_or_else(|| {
-            let told = format!("glue_type {}: make its source a runner of yours", row.glue_type);
+            let told = format!("glue_type {}: port its source code to a runner", row.glue_type);
             Note::new(Reason::NoCounterpart, told)
         })?;
         Ok((self.options.kind.clone(), script))
     }
 
-    /// Each by its name, with what is there in its place.
+    /// Adds a note for each setting that is not imported, with the behavior that replaces it.
     fn note_differences(&self, row: &Row, notes: &mut Vec<Note>) -> Result<(), Note> {
         let mut note = |told: String| notes.push(Note::new(Reason::NotCarried, told));
         match row.route.as_str() {
             "SHARDING_BROADCAST" if !self.options.one_node => {
-                let told = "executor_route_strategy SHARDING_BROADCAST: it ran on all executors at once; --one-node \
-                            lets each run have one TaskTracker";
+                let told = "executor_route_strategy SHARDING_BROADCAST: the job ran on all executors at \
+                 once; pass --one-node to run it on one TaskTracker";
                 return Err(Note::new(Reason::NoCounterpart, told));
             }
             "SHARDING_BROADCAST" | "FIRST" | "LAST" | "CONSISTENT_HASH" => {
                 note(format!(
-                    "executor_route_strategy {}: any TaskTracker with a free slot runs it",
+                    "executor_route_strategy {}: any TaskTracker with a free slot can run the job",
                     row.route
                 ));
             }
-            // Whichever it takes, it is one that lives and has time.
+            // The other strategies pick any available executor, as Raftsman does.
             _ => {}
         }
         match row.block.as_str() {
             "COVER_EARLY" => note(
-                "executor_block_strategy COVER_EARLY: while a run executes the next one is skipped, and does not stop it"
+                "executor_block_strategy COVER_EARLY: while a run is executing, the next one \
+                 is skipped instead of replacing it"
                     .into(),
             ),
             "SERIAL_EXECUTION" => note(
-                "executor_block_strategy SERIAL_EXECUTION: while a run executes the next one is skipped, not queued".into(),
+                "executor_block_strategy SERIAL_EXECUTION: while a run is executing, the next \
+                 one is skipped instead of queued".into(),
             ),
             _ => {}
         }
         if !row.mail.is_empty() {
-            note(format!("alarm_email {}: alarms are for the whole cluster", row.mail));
+            note(format!("alarm_email {}: alarms are configured for the whole cluster, not per job", row.mail));
         }
         if !row.children.is_empty() {
-            note(format!("child_jobid {}: nothing starts when it has succeeded", row.children.join(", ")));
+            note(format!("child_jobid {}: these jobs no longer start when this job succeeds", row.children.join(", ")));
         }
         if row.is_started.is_none() {
-            note("trigger_status is in no file: it is suspended until you resume it".into());
+            note("trigger_status is missing from the export, so the job is suspended until you resume it".into());
         }
         Ok(())
     }

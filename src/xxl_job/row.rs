@@ -1,24 +1,25 @@
-//! What a row of `xxl_job_info` means in XXL-JOB.
+//! Parses a row of XXL-JOB's `xxl_job_info` table.
 
 use crate::import::{Cells, Note, Reason, Record};
 
-/// When it runs.
+/// The schedule of an XXL-JOB job. Its `Debug` output is hashed into the request id, so the variants must
+/// keep their names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum When {
     Cron(String),
-    /// Each so many seconds.
+    /// A fixed rate, in seconds.
     Every(u64),
-    /// By hand, by the API, or after another job.
+    /// No schedule: the job is started manually, through the API or by another job.
     Never,
-    /// As no published version does.
+    /// A schedule type that no published version has.
     Unknown(String),
 }
 
-/// One job.
+/// A parsed row of `xxl_job_info`.
 #[derive(Clone, Debug)]
 pub(super) struct Row {
     pub(super) id: String,
-    /// The number of its executor in `xxl_job_group`.
+    /// The id of the job's executor in `xxl_job_group`.
     pub(super) group: String,
     pub(super) title: String,
     pub(super) author: String,
@@ -33,16 +34,18 @@ pub(super) struct Row {
     pub(super) retries: u32,
     pub(super) glue_type: String,
     pub(super) source: String,
-    /// Jobs that start when it has succeeded.
+    /// The ids of the jobs that start when this job succeeds.
     pub(super) children: Vec<String>,
-    /// Before version 2.1 another table has it.
+    /// `None` before version 2.1, which stores this in another table.
     pub(super) is_started: Option<bool>,
     pub(super) next_time: Option<u64>,
 }
 
 impl Row {
+    /// Parses a record.
+    ///
     /// # Errors
-    /// The note for the report; it names every column that is wrong.
+    /// Returns a note for the report that names every invalid column.
     pub(super) fn read(record: &Record) -> Result<Row, Note> {
         if let Some(damage) = record.damage() {
             return Err(Note::new(Reason::RowUnreadable, damage));
@@ -65,7 +68,7 @@ impl Row {
             handler: text("executor_handler"),
             param: text("executor_param"),
             timeout_s: cells.number("executor_timeout").unwrap_or(0),
-            // A negative one is none.
+            // A negative count means no retries.
             retries: cells
                 .number::<i64>("executor_fail_retry_count")
                 .unwrap_or(0)
@@ -84,7 +87,8 @@ impl Row {
         }
     }
 
-    /// What a rerun of the import knows it by: all that somebody typed, not what changes as it runs.
+    /// Returns the text from which the request id is hashed, so that a repeated import recognizes the row. It
+    /// covers the user's settings and excludes state that changes as the job runs.
     pub(super) fn content(&self) -> String {
         let when = format!("{:?}", self.when);
         let numbers = format!("{} {}", self.timeout_s, self.retries);
@@ -105,12 +109,12 @@ impl Row {
     }
 }
 
-/// An id without the `.0` that pandas and spreadsheets add.
+/// Removes the `.0` that pandas and spreadsheets add to an id.
 pub(super) fn plain_id(id: &str) -> &str {
     id.strip_suffix(".0").unwrap_or(id)
 }
 
-/// Before version 2.3 every job has a cron expression.
+/// Parses the schedule. Before version 2.3, every job has a cron expression in `job_cron`.
 fn when(cells: &mut Cells<'_>) -> When {
     if let Some(expression) = cells.record.get("job_cron") {
         return When::Cron(expression.to_owned());
@@ -121,14 +125,14 @@ fn when(cells: &mut Cells<'_>) -> When {
         Some("FIX_RATE") => {
             let seconds = cells.number("schedule_conf").filter(|seconds| *seconds > 0);
             if seconds.is_none() {
-                cells.wrong.push(format!("schedule_conf is {written:?}; FIX_RATE has a number of seconds"));
+                cells.wrong.push(format!("schedule_conf is {written:?}; FIX_RATE requires a number of seconds"));
             }
             When::Every(seconds.unwrap_or(1))
         }
         Some("NONE") => When::Never,
         Some(other) => When::Unknown(other.to_owned()),
         None => {
-            cells.wrong.push("schedule_type is missing, and so is job_cron".into());
+            cells.wrong.push("both schedule_type and job_cron are missing".into());
             When::Never
         }
     }

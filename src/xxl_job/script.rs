@@ -1,18 +1,21 @@
-//! Jobs whose source XXL-JOB kept itself (GLUE), as scripts that TaskTrackers run from the payload.
+//! Translates GLUE jobs, whose source code is stored in XXL-JOB, into scripts that TaskTrackers run from the
+//! payload.
 //!
-//! An executor wrote the source into a file and gave it the job's parameter, its shard and the number of shards.
+//! An XXL-JOB executor writes the source to a file and runs it with three arguments: the job's parameter, the
+//! shard index and the shard count.
 
 use crate::import::{by_stdin, quoted};
 
-/// The one shard of a job that is no broadcast.
+/// The shard index and shard count of a job that is not broadcast.
 const ALONE: &str = "0 1";
 
-/// None for what a script cannot do.
+/// Builds the script for a GLUE job. Returns `None` if the GLUE type is unsupported.
 pub(super) fn script(glue_type: &str, source: &str, param: &str) -> Option<String> {
     let source = source.replace('\r', "");
     let arguments = format!("{} {ALONE}", quoted(param));
     let interpreter = match glue_type {
-        // What a script reads is not the script itself.
+        // Inline shell source instead of passing it on stdin, so that a script that reads stdin does not
+        // consume itself.
         "GLUE_SHELL" => return Some(format!("#!/usr/bin/env bash\nset -- {arguments}\n{source}\n")),
         "GLUE_PYTHON" => "python3",
         "GLUE_PYTHON2" => "python",

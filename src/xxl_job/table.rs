@@ -1,4 +1,4 @@
-//! Which of XXL-JOB's tables a file holds.
+//! Identifies which XXL-JOB table a file contains.
 
 use std::fmt;
 
@@ -9,11 +9,11 @@ use crate::import::{Shape, Tables};
 pub enum Table {
     /// `xxl_job_info`: the jobs.
     Info,
-    /// `xxl_job_group`: the names of the executors, by which jobs know them by number.
+    /// `xxl_job_group`: the names of the executors, which jobs refer to by id.
     Group,
 }
 
-/// How the names of both end, also before version 2.1.
+/// The name suffixes of both tables, including those used before version 2.1.
 const NAMES: [(&str, Table); 4] = [
     ("xxl_job_info", Table::Info),
     ("qrtz_trigger_info", Table::Info),
@@ -30,7 +30,7 @@ const OTHERS: [&str; 7] = [
     "xxl_job_qrtz_",
 ];
 
-/// The columns of both, of versions 2 and 3; with the names that its console's JSON has instead.
+/// The columns of both tables in versions 2 and 3, including the alternative names in the console's JSON.
 static SHAPE: Shape = Shape {
     of: "XXL-JOB",
     known: &[

@@ -1,4 +1,5 @@
-//! The sample of `examples/xxl-job-export`, job by job, and what its scripts print.
+//! Tests the XXL-JOB import against the sample in `examples/xxl-job-export`, including the output of the
+//! generated scripts.
 
 use std::path::Path;
 use std::process::Command;
@@ -20,17 +21,17 @@ fn options() -> Options {
 
 fn tables(bytes: &[u8]) -> Vec<(Arc<str>, Table, Vec<Record>)> {
     let parts = read::<Table>(bytes, How::default()).unwrap_or_else(|error| panic!("{error}"));
-    parts.into_iter().map(|part| ("f".into(), part.table().expect("it is one"), part.rows)).collect()
+    parts.into_iter().map(|part| ("f".into(), part.table().expect("the table is recognized"), part.rows)).collect()
 }
 
 fn sample() -> Vec<(Arc<str>, Table, Vec<Record>)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/xxl-job-export");
-    let file = |name| tables(&std::fs::read(folder.join(name)).expect("it is there"));
+    let file = |name| tables(&std::fs::read(folder.join(name)).expect("the sample exists"));
     ["xxl_job.sql", "old_xxl_job_info.tsv"].into_iter().flat_map(file).collect()
 }
 
 fn carried(plan: &Plan, task: &str) -> pb::Job {
-    let entry = plan.entries.iter().find(|entry| entry.task_id == task).expect("it is there");
+    let entry = plan.entries.iter().find(|entry| entry.task_id == task).expect("the task is in the plan");
     match &entry.fate {
         Fate::Carry(carried) => carried.job.clone(),
         other => panic!("{other:?}"),
@@ -65,7 +66,7 @@ fn a_script_gets_its_parameter_and_one_shard() {
         let script = carried(&plan, task).payload;
         let ran =
             Command::new("bash").arg("-c").arg(std::str::from_utf8(&script).expect("it is text")).output();
-        let ran = ran.expect("it runs");
+        let ran = ran.expect("bash starts");
         assert_eq!(String::from_utf8_lossy(&ran.stdout), printed, "{}", String::from_utf8_lossy(&ran.stderr));
     }
 }

@@ -1,10 +1,10 @@
-//! The columns of a table, its cells by their names, and what can be seen of a row that was damaged on its way.
+//! Finds a table's header row, maps cells to column names, and detects rows that an export tool corrupted.
 
 use std::collections::BTreeSet;
 
 use super::{FileError, Part, Record, Shape};
 
-/// The line of names may have so many lines above it: titles, empty ones, the date of the export.
+/// The number of rows searched for the header. Titles, blank lines and an export date may precede it.
 const TITLE_ROWS_MAX: usize = 20;
 
 struct Columns {
@@ -12,14 +12,14 @@ struct Columns {
     shape: &'static Shape,
 }
 
-/// Where the names are, and what they are.
+/// The position and column names of a header row.
 pub(super) struct Found {
     above: usize,
     columns: Columns,
 }
 
 impl Found {
-    /// The rows of the table, out of all that there are.
+    /// Builds the table from the rows below the header. `rows` starts at the top of the file.
     pub(super) fn part<C: AsRef<str>>(
         self,
         name: Option<String>,
@@ -29,18 +29,18 @@ impl Found {
         let rows = below.filter_map(|(cells, row)| self.columns.record(row, &cells)).collect();
         let columns: BTreeSet<String> =
             self.columns.names.into_iter().filter(|name| !name.is_empty()).collect();
-        let above = (self.above > 0).then(|| format!("the columns' names are in row {}", self.above + 1));
+        let above = (self.above > 0).then(|| format!("the header is in row {}", self.above + 1));
         Part { name, rows, columns, assumed: above.into_iter().collect(), ..Part::default() }
     }
 }
 
-/// Whether these are the columns of a table.
+/// Returns whether `names` contains the key columns of one of the scheduler's tables.
 pub(super) fn names_columns(names: &[String], shape: &Shape) -> bool {
     let has_all = |naming: &&[&str]| naming.iter().all(|needed| names.iter().any(|name| name == needed));
     shape.naming.iter().any(has_all)
 }
 
-/// The rows of a table whose columns are known, each with the damage that its reader found.
+/// Builds a table from known columns and from rows, each with the corruption that its reader found.
 pub(super) fn part_of(
     name: String,
     names: Vec<String>,
@@ -56,10 +56,10 @@ pub(super) fn part_of(
     Part { name: Some(name), rows, columns: columns.names.into_iter().collect(), ..Part::default() }
 }
 
-/// Looks for the line of names in the first rows.
+/// Searches the first rows for the header.
 ///
 /// # Errors
-/// The column that the likeliest line lacks.
+/// Names the column that is missing from the most likely header row.
 pub(super) fn find<R, C>(rows: impl IntoIterator<Item = R>, shape: &'static Shape) -> Result<Found, FileError>
 where
     R: IntoIterator<Item = C>,
@@ -80,7 +80,7 @@ where
 }
 
 impl Columns {
-    /// Nothing for a row that is empty or only drawn, such as `+----+`.
+    /// Builds a record. Returns `None` for an empty row or a table border such as `+----+`.
     fn record<C: AsRef<str>>(&self, row: usize, cells: &[C]) -> Option<Record> {
         let texts = || cells.iter().map(|cell| bare(cell.as_ref().trim()));
         if texts().all(|text| text.chars().all(|c| "-+:=".contains(c))) {
@@ -100,12 +100,12 @@ impl Columns {
     }
 
     fn damage(&self, cells: &[&str]) -> Option<String> {
-        // Also if the last ones are empty: then it is those of the last columns that have moved.
+        // Extra cells count even if they are empty: the values have shifted, and the last columns were empty.
         let (has, wanted) = (cells.len(), self.names.len());
         if has > wanted {
             return Some(format!(
-                "the row has {has} cells for {wanted} columns: a value with a separator in it, such as MON,FRI, was not \
-                 quoted"
+                "the row has {has} cells for {wanted} columns; a value that contains the \
+                 separator, such as MON,FRI, was not quoted"
             ));
         }
         let telling = |name: &&String| self.shape.telling.contains(&name.as_str());
@@ -118,8 +118,9 @@ impl Columns {
 }
 
 impl Shape {
-    /// NULL as databases and their tools write it. An empty cell is as good as none in every column that is read. A job may be
-    /// called `null`, and its names are never NULL.
+    /// Returns whether a cell is NULL in any notation that databases and their tools use. An empty cell
+    /// counts as NULL in every imported column. In identifier columns, words such as `null` are ordinary
+    /// values, because a job may have that name.
     pub(super) fn is_null(&self, column: &str, text: &str) -> bool {
         let is_word = || {
             let word = text.trim_matches(['(', ')', '[', ']', '<', '>']);
@@ -130,7 +131,7 @@ impl Shape {
 
     fn damaged(&self, column: &str, text: &str) -> Option<String> {
         if text.contains(char::REPLACEMENT_CHARACTER) && self.known.contains(&column) {
-            return Some(format!("{column} has a character that cannot be read: {text:?}"));
+            return Some(format!("{column} has a character that cannot be decoded: {text:?}"));
         }
         let shortened = match shortened(text) {
             Some(_) if self.names.contains(&column) => true,
@@ -139,19 +140,21 @@ impl Shape {
         };
         if shortened {
             return Some(format!(
-                "{column} is {text}: a spreadsheet shortened a long number, so export the table anew"
+                "{column} is {text}: a spreadsheet truncated a long number; export the table again"
             ));
         }
         let lost = self.names.contains(&column) && text.len() > 1 && text.bytes().all(|c| c == b'?');
         lost.then(|| {
             format!(
-                "{column} is {text}: it lost its characters, so export with --default-character-set=utf8mb4"
+                "{column} is {text}: its characters were lost; export with \
+                 --default-character-set=utf8mb4"
             )
         })
     }
 }
 
-/// The damage of a row whose due time was converted to seconds. Read as milliseconds it is in 1970, and the job would run at once.
+/// Detects a due time that was converted to seconds. Read as milliseconds it would be in 1970, and the job
+/// would run immediately.
 pub(super) fn time_in_seconds(record: &Record) -> Option<String> {
     ["trigger_time", "trigger_next_time"].into_iter().find_map(|column| {
         let text = record.get(column)?;
@@ -162,7 +165,8 @@ pub(super) fn time_in_seconds(record: &Record) -> Option<String> {
     })
 }
 
-/// Whether a number such as `2.02011E+16`, also with a comma, lost digits; nothing if the text is no such number.
+/// Returns whether a number in scientific notation, such as `2.02011E+16` or `2,02011E+16`, has lost digits.
+/// Returns `None` for any other text.
 fn shortened(text: &str) -> Option<bool> {
     let (number, power) = text.split_once("E+")?;
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|c| c.is_ascii_digit());
@@ -171,12 +175,13 @@ fn shortened(text: &str) -> Option<bool> {
     is_one.then(|| power.parse().is_ok_and(|power: usize| power > fraction.len()))
 }
 
-/// Without the `="..."` by which a text is kept from becoming a number.
+/// Removes the `="..."` wrapper that stops spreadsheets from converting text to a number.
 fn bare(text: &str) -> &str {
     text.strip_prefix("=\"").and_then(|text| text.strip_suffix('"')).unwrap_or(text)
 }
 
-/// `taskTrackerNodeGroup`, `TASK_TRACKER_NODE_GROUP` and `Task tracker node group` are `task_tracker_node_group`.
+/// Converts a column name to snake case: `taskTrackerNodeGroup`, `TASK_TRACKER_NODE_GROUP` and
+/// `Task tracker node group` all become `task_tracker_node_group`.
 pub fn snake(name: &str) -> String {
     let name = name.trim().trim_matches(['`', '"', '\'', '[', ']']).trim();
     let name = name.rsplit('.').next().unwrap_or(name).trim_matches('`');

@@ -1,4 +1,4 @@
-//! JSON: an array of rows, one row a line, or rows within what a tool wraps around them.
+//! Reads JSON exports: an array of rows, one row per line, or rows inside a tool's wrapper object.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(super) fn read(text: &str, shape: &'static Shape) -> Result<Vec<Part>, FileE
     }
 }
 
-/// The objects of a file to which several responses were appended.
+/// Parses a file that consists of several concatenated API responses.
 fn pages(text: &str, shape: &Shape) -> Option<Vec<Value>> {
     let is_page =
         |value: &Value| value.as_object().is_some_and(|object| !is_row(object, shape) && has_parts(object));
@@ -43,14 +43,15 @@ fn listed_total(wrapper: &Map<String, Value>) -> Option<usize> {
         .max()
 }
 
-/// One object a line. If not even the first line is one, `whole` says what is wrong with the file.
+/// Parses one object per line. If the first line is invalid too, returns `document_error`, the error from
+/// parsing the whole file.
 fn lines(text: &str, whole: serde_json::Error, shape: &'static Shape) -> Result<Part, FileError> {
     let mut rows = Vec::new();
     for (at, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
         let wrong = |problem: String| FileError::JsonLine { line: at + 1, problem };
         match serde_json::from_str(line) {
             Ok(Value::Object(object)) => rows.push(record(rows.len() + 1, object, shape)),
-            Ok(_) => return Err(wrong("it is another JSON value".into())),
+            Ok(_) => return Err(wrong("it is a different JSON type".into())),
             Err(_) if rows.is_empty() => return Err(whole.into()),
             Err(error) => return Err(wrong(error.to_string())),
         }
@@ -63,21 +64,22 @@ fn part(name: Option<String>, rows: Vec<Record>) -> Part {
     Part { name, rows, columns, leaves_out: true, ..Part::default() }
 }
 
-/// Tables of a wrapper by their names, in the order in which they come.
+/// Collects the tables in a wrapper by name, in order of appearance.
 struct Tables {
     shape: &'static Shape,
     found: Vec<(Option<String>, Vec<Record>)>,
     listed_total: Option<usize>,
 }
 
-/// DBeaver and Navicat have an object around the rows, phpMyAdmin an array of objects that say what they are.
+/// Extracts the tables from a wrapper. DBeaver and Navicat wrap the rows in an object; phpMyAdmin uses an
+/// array of self-describing objects.
 fn wrapped(value: Value, shape: &'static Shape) -> Result<Vec<Part>, FileError> {
     let mut tables = Tables { shape, found: Vec::new(), listed_total: None };
     tables.gather(value, None)?;
     if tables.found.is_empty() {
         return Err(FileError::JsonShape);
     }
-    // What wraps a table is an array too, and has no rows of its own.
+    // A wrapper array is also collected as a table, but it has no rows of its own.
     if tables.found.iter().any(|(_, rows)| !rows.is_empty()) {
         tables.found.retain(|(_, rows)| !rows.is_empty());
     }
@@ -145,7 +147,7 @@ pub(super) fn record(row: usize, object: Map<String, Value>, shape: &Shape) -> R
     Record { row, texts, damage: None }
 }
 
-/// The text that a column of a table would have.
+/// Converts a JSON value to the text of a table cell.
 fn text(value: Value) -> Option<String> {
     match value {
         Value::Null => None,

@@ -1,12 +1,13 @@
-//! Files of rows as databases, their tools and spreadsheets save them.
+//! Reads tables from the files that databases, database tools and spreadsheets export.
 //!
-//! A file says itself what it is: by its first bytes whether it is packed or a workbook (`sheet`), by its characters which set
-//! they are of (`text`), by its first signs whether it is JSON (`json`), SQL (`sql`) or a table (`separated`), by its columns' names where
-//! they stand and what parts them. What was not plain to see is told as [assumed](Part::assumed), and a value that was surely
-//! damaged on its way is refused with its row (`columns`), never guessed.
+//! The format is detected from the content. Magic bytes identify gzip and workbooks (`sheet`). `text` detects
+//! the character encoding. The first characters distinguish JSON (`json`), SQL (`sql`) and delimited text
+//! (`separated`), and the column names locate the header row and the separator. Every guess is reported in
+//! [`Part::assumed`]. A row with a value that is certainly corrupt is rejected (`columns`), never repaired by
+//! guessing.
 //!
-//! A row is a map from the names of the columns to texts; NULL and what is left out are not in it. Columns are named as MySQL has
-//! them, or as Java and JSON have them (`taskId` is `task_id`). Which columns there are a [`Shape`] says.
+//! A row maps column names to strings, and omits NULL and missing values. Column names may be in MySQL, Java
+//! or JSON style (`taskId` is `task_id`). A [`TableSchema`] lists the expected columns.
 
 mod columns;
 mod json;
@@ -23,27 +24,30 @@ use serde_json::{Map, Value};
 pub use self::columns::snake;
 use super::Tables;
 
-/// Rows of one file: LTS's own page of a hundred thousand jobs fits ten times.
+/// The maximum number of rows in one file, ten times LTS's own page size of 100,000 jobs.
 const ROWS_MAX: usize = 1_000_000;
-/// Tables of jobs have twenty and more; nobody names so many by hand and leaves one out on purpose.
+/// A file with at least this many columns counts as a full export rather than a manual selection, so a
+/// missing column is an error. Job tables have twenty or more.
 const COLUMNS_OF_AN_EXPORT: usize = 12;
-/// A file is read as a whole, unpacked.
+/// The maximum size of a decompressed file, which is read into memory as a whole.
 pub const BYTES_MAX: u64 = 1 << 30;
 
-/// The columns of the tables of a scheduler, so far as rows are found and their damage is seen by them.
+/// The columns of a scheduler's tables, used to find rows and to detect corruption.
 #[derive(Debug)]
 pub struct Shape {
-    /// Whose they are.
+    /// The name of the scheduler.
     pub of: &'static str,
-    /// All of them.
+    /// All known columns.
     pub known: &'static [&'static str],
-    /// A line that has all of one of these names the columns. The first of each is the one that no other table has.
+    /// A row that contains every column of one of these sets is a header. The first column of each set is
+    /// unique to its table.
     pub naming: &'static [&'static [&'static str]],
-    /// Names and ids: never NULL, and damaged by what takes them for numbers.
+    /// Columns that hold names and ids. They are never NULL, and are corrupted by tools that treat them as
+    /// numbers.
     pub names: &'static [&'static str],
-    /// Columns that a row may not end before.
+    /// A row that ends before one of these columns is corrupt.
     pub telling: &'static [&'static str],
-    /// Any of these makes a JSON object a row.
+    /// A JSON object with any of these keys is a row.
     pub of_a_row: &'static [&'static str],
 }
 
@@ -57,49 +61,50 @@ impl Shape {
     }
 }
 
-/// One row: column to text.
+/// One row, as a map from column names to strings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
-    /// Its place among the rows of its table, from 1; empty rows count, so that it can be found in the file.
+    /// The row number in its table, starting at 1. Empty rows count, so that the row can be found in the
+    /// file.
     row: usize,
     texts: BTreeMap<String, String>,
-    /// What surely happened to it on its way.
+    /// A description of the corruption found in this row, if any.
     damage: Option<String>,
 }
 
-/// The rows of one table. Most files have one part; an export of a whole database has one for each table.
+/// The rows of one table. Most files contain one table; a database export contains several.
 #[derive(Clone, Debug, Default)]
 pub struct Part {
-    /// What the file calls the table: a key of its JSON, a sheet of its workbook.
+    /// The table's name in the file, such as a JSON key or a sheet name.
     pub name: Option<String>,
     pub rows: Vec<Record>,
-    /// What was not plain to see, for a person who wonders.
+    /// The assumptions made about the file's format, for the report.
     pub assumed: Vec<String>,
     columns: BTreeSet<String>,
-    /// JSON leaves out what a row has not.
+    /// Whether the format omits NULL values, as JSON does.
     leaves_out: bool,
     /// The length of the whole list, if the file is one page of an API response.
     listed_total: Option<usize>,
 }
 
-/// How a text file escapes what its separators would tear.
+/// How a delimited file escapes quotes and separators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Dialect {
-    /// RFC 4180: a quote within quotes is doubled. What database tools and spreadsheets write.
+    /// RFC 4180: a quote inside a quoted field is doubled. Database tools and spreadsheets write this.
     #[default]
     Doubled,
-    /// A backslash escapes the next character: what `SELECT ... INTO OUTFILE` writes unless told otherwise.
+    /// A backslash escapes the next character. This is the default of `SELECT ... INTO OUTFILE`.
     Backslash,
 }
 
-/// What a file may be told to be where it does not say so itself.
+/// Overrides for properties of a file that cannot always be detected.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct How {
     pub dialect: Dialect,
     pub encoding: Option<Encoding>,
 }
 
-/// A character set by the names that browsers know.
+/// A character encoding, parsed from its WHATWG label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Encoding(&'static encoding_rs::Encoding);
 
@@ -107,63 +112,64 @@ impl std::str::FromStr for Encoding {
     type Err = String;
     fn from_str(name: &str) -> Result<Encoding, String> {
         let known = encoding_rs::Encoding::for_label(name.as_bytes()).map(Encoding);
-        known.ok_or_else(|| "is no character set; give one such as utf-8, gbk, big5 or windows-1252".into())
+        known.ok_or_else(|| "unknown character encoding; expected a name such as utf-8, gbk, big5 or windows-1252".into())
     }
 }
 
-/// Why a file cannot be read at all.
+/// The reason why a whole file cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    #[error("cannot be unpacked: {0}")]
+    #[error("cannot be decompressed: {0}")]
     Packed(std::io::Error),
-    #[error("has more than {BYTES_MAX} bytes when it is unpacked: split it")]
+    #[error("is larger than {BYTES_MAX} bytes when decompressed; split it into smaller files")]
     TooLarge,
-    #[error("cannot be read as a workbook: {0}; an archive of other files must be unpacked first")]
+    #[error("cannot be read as a workbook: {0}; if it is an archive of other files, extract them first")]
     Workbook(#[from] calamine::Error),
-    #[error("is {0}: export the table as CSV, tab-separated text or JSON")]
+    #[error("is {0}; export the table as CSV, tab-separated text or JSON")]
     OtherForm(&'static str),
     #[error("is not JSON: {0}")]
     Json(#[from] serde_json::Error),
     #[error("line {line} is not a JSON object: {problem}")]
     JsonLine { line: usize, problem: String },
-    #[error("is JSON, but neither an array of rows nor an object for each row")]
+    #[error("is JSON, but neither an array of rows nor one object per row")]
     JsonShape,
     #[error("cannot be read as CSV: {0}")]
     Csv(#[from] csv::Error),
-    #[error("has no column {0}: a line at its top must name {1}'s columns")]
+    #[error("has no column {0}; a header row at the top must name {1}'s columns")]
     NoColumn(&'static str, &'static str),
     #[error(
-        "has no column {0}, so that the jobs would change their meaning: export all columns under their own names{1}"
+        "has no column {0}, which would change the meaning of its jobs; export all columns \
+         under their original names{1}"
     )]
     MissingColumn(&'static str, String),
     #[error("is an SQL dump that cannot be read: {0}")]
     Sql(String),
-    #[error("has more than {ROWS_MAX} rows: split it")]
+    #[error("has more than {ROWS_MAX} rows; split it into smaller files")]
     TooManyRows,
 }
 
 impl Record {
-    /// The text of a column; `None` for NULL and for a column that is not there.
+    /// Returns a column's text, or `None` if it is NULL or missing.
     pub fn get(&self, column: &str) -> Option<&str> {
         self.texts.get(column).map(String::as_str)
     }
 
-    /// All columns that it has.
+    /// Returns all non-NULL columns.
     pub fn texts(&self) -> &BTreeMap<String, String> {
         &self.texts
     }
 
-    /// Its place in its table, from 1.
+    /// Returns the row number in its table, starting at 1.
     pub fn row(&self) -> usize {
         self.row
     }
 
-    /// What surely happened to it on its way, so that it cannot be trusted.
+    /// Describes the corruption found in this row. A corrupt row must not be imported.
     pub fn damage(&self) -> Option<&str> {
         self.damage.as_deref()
     }
 
-    /// The row that a JSON object is.
+    /// Converts a JSON object to a row.
     pub fn of_json(object: Map<String, Value>, shape: &Shape) -> Record {
         json::record(0, object, shape)
     }
@@ -181,25 +187,27 @@ impl Record {
 }
 
 impl Part {
-    /// How many rows the source has in all, if the file states that.
+    /// Returns the total number of rows in the source, if the file states it.
     pub fn listed_total(&self) -> Option<usize> {
         self.listed_total
     }
 
-    /// The table by its columns.
+    /// Identifies the table from its columns.
     pub fn table<T: Tables>(&self) -> Option<T> {
         T::of_columns(|name| self.columns.contains(name))
     }
 
-    /// Refuses an export of `table` that lost a column, since its rows would silently be other jobs. Who selected a few columns
-    /// by hand gets them; what they lack is told as [assumed](Part::assumed).
+    /// Rejects an export of `table` that lacks a required column, because its rows would silently become
+    /// different jobs. A manual selection of a few columns is accepted, and the missing columns are listed in
+    /// [`Part::assumed`].
     ///
     /// # Errors
-    /// [`FileError::MissingColumn`], with the column that may be it under another name.
+    /// [`FileError::MissingColumn`], with any unknown columns that might be the missing one under another
+    /// name.
     pub fn check_columns<T: Tables>(&mut self, table: &T) -> Result<(), FileError> {
         let is_strange = |name: &&str| !T::SHAPE.known.contains(name);
         let strangers: Vec<&str> = self.columns.iter().map(String::as_str).filter(is_strange).collect();
-        // What no row of a JSON file has may be NULL everywhere.
+        // A column that appears in no row of a JSON file may simply be NULL in every row.
         let is_export = self.columns.len() >= COLUMNS_OF_AN_EXPORT && !self.leaves_out;
         let has = |column: &str| self.columns.contains(column);
         let missing =
@@ -211,7 +219,7 @@ impl Part {
             (Some(first), [_, ..]) => {
                 return Err(FileError::MissingColumn(
                     first,
-                    format!("; {} is none of {}'s", strangers.join(", "), T::SHAPE.of),
+                    format!("; unknown columns: {} (not used by {})", strangers.join(", "), T::SHAPE.of),
                 ));
             }
             (Some(first), []) if is_export => return Err(FileError::MissingColumn(first, String::new())),
@@ -222,10 +230,10 @@ impl Part {
     }
 }
 
-/// The tables of a file, in its order.
+/// Reads the tables of a file, in file order.
 ///
 /// # Errors
-/// If it is none of the forms, or names none of the columns.
+/// Fails if the format is unsupported or no known columns are found.
 pub fn read<T: Tables>(bytes: &[u8], how: How) -> Result<Vec<Part>, FileError> {
     if is_packed(bytes) {
         return read::<T>(&unpacked(bytes)?, how);
@@ -242,10 +250,10 @@ pub fn read<T: Tables>(bytes: &[u8], how: How) -> Result<Vec<Part>, FileError> {
     if rows > ROWS_MAX { Err(FileError::TooManyRows) } else { Ok(parts) }
 }
 
-/// The characters of a file that is no table, packed or not.
+/// Decompresses and decodes a text file without parsing it as a table.
 ///
 /// # Errors
-/// If it cannot be unpacked, or is something else than text.
+/// Fails if the file cannot be decompressed or is not text.
 pub fn read_characters(bytes: &[u8]) -> Result<String, FileError> {
     if is_packed(bytes) {
         return read_characters(&unpacked(bytes)?);
@@ -286,15 +294,15 @@ fn unpacked(bytes: &[u8]) -> Result<Vec<u8>, FileError> {
     if unpacked.len() as u64 > BYTES_MAX { Err(FileError::TooLarge) } else { Ok(unpacked) }
 }
 
-/// What people have at hand and what holds no rows that could be read here.
+/// Recognizes common formats that cannot be imported, and describes them for the error message.
 fn other_form(bytes: &[u8]) -> Option<&'static str> {
     let packed: [(&[u8], &str); 6] = [
-        (b"PGDMP", "in pg_dump's custom format, which `pg_restore -f dump.sql` turns into SQL"),
+        (b"PGDMP", "in pg_dump's custom format, which `pg_restore -f dump.sql` converts to SQL"),
         (b"SQLite format 3", "an SQLite database"),
-        (b"BZh", "packed by bzip2"),
-        (b"\xfd7zXZ", "packed by xz"),
-        (b"\x28\xb5\x2f\xfd", "packed by zstd"),
-        (b"7z\xbc\xaf", "packed by 7-Zip"),
+        (b"BZh", "compressed with bzip2"),
+        (b"\xfd7zXZ", "compressed with xz"),
+        (b"\x28\xb5\x2f\xfd", "compressed with zstd"),
+        (b"7z\xbc\xaf", "compressed with 7-Zip"),
     ];
     if let Some((_, form)) = packed.iter().find(|(magic, _)| bytes.starts_with(magic)) {
         return Some(form);

@@ -1,28 +1,30 @@
-//! Tables as text: CSV by commas, semicolons or bars, and tab-separated text, of `mysql --batch` or of a spreadsheet.
+//! Reads delimited text: CSV separated by commas, semicolons or bars, and tab-separated text from
+//! `mysql --batch` or a spreadsheet.
 
 use std::io::Read as _;
 
 use super::columns::{Found, find};
 use super::{Dialect, FileError, Part, Shape};
 
-/// What may part two cells, and its name; the commonest first.
+/// The supported separators and their names, most common first.
 const SEPARATORS: [(u8, &str); 4] = [(b',', "commas"), (b'\t', "tabs"), (b';', "semicolons"), (b'|', "bars")];
 
-/// A row that is added behind the text. It ends up inside a cell if a quote is never closed.
+/// A sentinel row appended to the text. If a quote is never closed, the sentinel ends up inside a cell.
 const END_MARK: &str = "\n\u{4}";
 
-/// How the cells of a text are told apart.
+/// The separator and quoting rules of a delimited file.
 #[derive(Clone, Copy)]
 struct Form {
     separator: u8,
-    /// `mysql --batch`: no quotes, but backslashes before what would tear a cell.
+    /// Whether the file comes from `mysql --batch`, which uses backslash escapes instead of quotes.
     is_batch: bool,
     dialect: Dialect,
 }
 
 impl Form {
     fn of(separator: u8, text: &str, told: Dialect) -> Form {
-        // A JSON object in quotes begins so, by one rule or by the other; one without quotes so.
+        // Detect the quoting style from how embedded JSON objects start: with a doubled quote, an escaped
+        // quote, or unquoted.
         let (doubled, escaped) = (text.contains("\"{\"\""), text.contains("\"{\\\""));
         let bare = text.contains("\t{\"");
         let quoted =
@@ -33,7 +35,8 @@ impl Form {
 
     fn records(self, text: &str) -> impl Iterator<Item = csv::Result<csv::StringRecord>> {
         let mut builder = csv::ReaderBuilder::new();
-        // A row that is short or long is told as one, with its place, instead of ending the import.
+        // Accept short and long rows here, so that each is reported with its row number instead of aborting
+        // the import.
         builder.has_headers(false).flexible(true).delimiter(self.separator);
         // `mysql --batch` leaves a CR inside a cell as it is. The CR of a CRLF is trimmed with the last cell.
         builder.terminator(csv::Terminator::Any(b'\n'));
@@ -52,7 +55,7 @@ impl Form {
             None => Ok(rows),
             Some(last) => {
                 let line = last.position().map_or(0, csv::Position::line);
-                let problem = format!("the row in line {line} has a quote that is never closed");
+                let problem = format!("the row at line {line} has a quote that is never closed");
                 Err(csv::Error::from(std::io::Error::other(problem)).into())
             }
         }
@@ -67,7 +70,7 @@ pub(super) fn read(text: &str, dialect: Dialect, shape: &'static Shape) -> Resul
         let form = Form::of(separator, text, dialect);
         match find_names(form, text, shape) {
             Ok(found) => return table(form, name, found, text, dialect),
-            // The separator that finds one of the names tells best what is missing.
+            // A separator that finds at least one key column gives the most useful error.
             Err(FileError::NoColumn(missing, of)) if missing != shape.first() => {
                 lacks = FileError::NoColumn(missing, of);
             }
@@ -122,7 +125,8 @@ fn is_quoted(plain: &[csv::StringRecord], quoted: &[csv::StringRecord]) -> bool 
         || all_needed && (cells().all(|cell| cell != "NULL") || cells().any(|cell| cell.contains("\"\"")))
 }
 
-/// Whether every backslash begins an escape that databases write. One such as in `C:\data` shows that none does.
+/// Returns whether every backslash starts an escape that databases write. A single other backslash, as in
+/// `C:\data`, shows that the file has no escapes.
 fn has_only_escapes(text: &str) -> bool {
     let mut chars = text.chars();
     while chars.any(|c| c == '\\') {
@@ -133,7 +137,7 @@ fn has_only_escapes(text: &str) -> bool {
     true
 }
 
-/// The first line `sep=;` is for spreadsheets.
+/// Removes a leading `sep=;` line, which is a hint for spreadsheets, and returns its separator.
 fn without_hint(text: &str) -> (Option<u8>, &str) {
     let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
     let hint = first.trim_end_matches('\r').trim_matches('"').strip_prefix("sep=");
@@ -143,7 +147,8 @@ fn without_hint(text: &str) -> (Option<u8>, &str) {
     }
 }
 
-/// `mysql --batch` writes a tab as `\t`, a line break as `\n`, a backslash as `\\`, a zero as `\0`. `\N` is NULL elsewhere.
+/// Decodes the escapes of `mysql --batch`: `\t`, `\n`, `\\` and `\0`. `\N` is kept, because it is recognized
+/// as NULL later.
 fn unescaped(cell: &str) -> String {
     if cell == "\\N" {
         return cell.to_owned();

@@ -1,4 +1,4 @@
-//! Workbooks of spreadsheets: each sheet that names the columns of one is a table.
+//! Reads spreadsheet workbooks. Each sheet with a recognized header row is a table.
 
 use std::io::Cursor;
 
@@ -7,10 +7,10 @@ use calamine::{Data, Reader as _};
 use super::columns::find;
 use super::{FileError, Part, Shape};
 
-/// Numbers from here on have lost digits in a spreadsheet, which keeps fifteen.
+/// Spreadsheets keep 15 significant digits, so numbers of this size or larger have lost digits.
 const SHORTENED_FROM: f64 = 1e15;
 
-/// By its first bytes: what is zipped (xlsx, xlsb, ods), or the older xls.
+/// Detects a workbook by its magic bytes: ZIP (xlsx, xlsb, ods) or the older xls format.
 pub(super) fn is_workbook(bytes: &[u8]) -> bool {
     bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(&[0xd0, 0xcf, 0x11, 0xe0])
 }
@@ -39,8 +39,8 @@ pub(super) fn read(bytes: &[u8], shape: &'static Shape) -> Result<Vec<Part>, Fil
     }
 }
 
-/// A cell as a database would write it. A number that lost digits comes as a spreadsheet shows it, `2.0201E+16`, and is refused
-/// as such.
+/// Converts a cell to the text that a database would export. A number that has lost digits is written in
+/// scientific notation, such as `2.0201E+16`, so that its row is rejected.
 fn text(cell: &Data) -> String {
     match cell {
         Data::Empty => String::new(),

@@ -1,23 +1,24 @@
-//! Which characters the bytes of a file are.
+//! Detects the character encoding of a file and decodes it.
 
 use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
-/// A file's characters, and how they were found out if that was a guess.
+/// The decoded text of a file, and the assumption made about its encoding.
 pub(super) struct Text<'a> {
     pub(super) text: Cow<'a, str>,
     pub(super) assumed: Vec<String>,
 }
 
-/// So much of a file tells UTF-16 without a mark: every other byte of ASCII is a zero.
+/// The number of leading bytes examined to detect UTF-16 without a byte order mark, where every other byte of
+/// ASCII text is zero.
 const LOOKED_AT: usize = 200;
 
-/// So many characters must be good for one that is bad, else it is another set.
+/// A file counts as UTF-8 only if it has more than this many valid non-ASCII characters per invalid one.
 const GOOD_FOR_ONE_BAD: usize = 4;
 
-/// Decodes by the mark at the beginning, by what was `told`, or by what the bytes look like. A byte that is no character
-/// becomes U+FFFD, by which its row is refused.
+/// Decodes `bytes` using the byte order mark, then the `requested` encoding, then detection. An invalid byte
+/// becomes U+FFFD, which causes its row to be rejected.
 pub(super) fn read<'a>(bytes: &'a [u8], told: Option<&'static Encoding>) -> Text<'a> {
     if Encoding::for_bom(bytes).is_none()
         && told.is_none()
@@ -31,19 +32,20 @@ pub(super) fn read<'a>(bytes: &'a [u8], told: Option<&'static Encoding>) -> Text
     let assumed = match used {
         used if used == UTF_8 => Vec::new(),
         used if Some(used) == told || Encoding::for_bom(bytes).is_some() => vec![used.name().into()],
-        used => vec![format!("{} (guessed; --encoding says it otherwise)", used.name())],
+        used => vec![format!("{} (guessed; --encoding overrides this)", used.name())],
     };
     Text { text, assumed }
 }
 
-/// The text with LF at its line ends, if its first line ends with a lone CR, as old Mac programs write it.
+/// Converts line endings to LF if the first line ends with a lone CR, as old Mac programs write it.
 pub(super) fn with_line_feeds(text: &str) -> Cow<'_, str> {
     let first_end = text.trim_start_matches(|c| c != '\r' && c != '\n');
     let is_cr = first_end.starts_with('\r') && !first_end.trim_start_matches('\r').starts_with('\n');
     if is_cr { text.replace("\r\n", "\n").replace('\r', "\n").into() } else { text.into() }
 }
 
-/// The text without the warnings that a database client printed above it, where stderr went into the same file.
+/// Removes the warnings that a database client printed before the data, when stderr was redirected to the
+/// same file.
 pub(super) fn without_tool_warnings(mut text: &str) -> &str {
     let starts = ["mysql: [Warning]", "mysql: Deprecated", "Warning: Using a password", "WARNING: "];
     while starts.iter().any(|start| text.starts_with(start)) {
@@ -69,7 +71,7 @@ fn look(bytes: &[u8]) -> &'static Encoding {
     detector.guess(None, chardetng::Utf8Detection::Deny)
 }
 
-/// A text that was cut within a character is still UTF-8.
+/// Tolerates a few invalid sequences, because text that was truncated inside a character is still UTF-8.
 fn is_mostly_utf8(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let strange = text.chars().filter(|c| !c.is_ascii());

@@ -1,7 +1,8 @@
-//! SQL dumps: the rows of `INSERT` and `COPY`, each read by its own list of columns.
+//! Reads SQL dumps: the rows of `INSERT` and `COPY` statements, each with its own column list.
 //!
-//! A table of jobs is read completely or the file is rejected with the line and the cause. Other tables and statements are
-//! skipped. Why this is not the `sqlparser` crate: `docs/decisions/sql-dumps.md`.
+//! A job table is either read completely, or the file is rejected with the line and the cause. Other tables
+//! and statements are skipped. `docs/decisions/sql-dumps.md` explains why this does not use the `sqlparser`
+//! crate.
 
 mod scanner;
 mod statements;
@@ -59,7 +60,7 @@ pub(super) fn is_dump(text: &str, shape: &Shape) -> bool {
     has_sql
 }
 
-/// The scheduler's tables, in the order of their names.
+/// Reads the scheduler's tables, sorted by name.
 pub(super) fn read<T: Tables>(text: &str, dialect: Dialect) -> Result<Vec<Part>, FileError> {
     let read_as = |backslash, evidence| {
         let mut scan = Scanner::new(text, backslash, evidence);
@@ -70,15 +71,16 @@ pub(super) fn read<T: Tables>(text: &str, dialect: Dialect) -> Result<Vec<Part>,
         Dialect::Backslash => read_as(Backslash::Escape, Evidence::Flag).0?,
         Dialect::Doubled => {
             let (literal, scan) = read_as(Backslash::Literal, Evidence::None);
-            // Without evidence both rules are tried. That settles it if only one fits or if they agree.
+            // Without evidence, try both backslash rules. The result is unambiguous if only one rule parses
+            // or if both agree.
             match scan.guessed_at.map(|offset| (offset, read_as(Backslash::Escape, Evidence::None).0)) {
                 None | Some((_, Err(_))) => literal?,
                 Some((offset, Ok(escaped))) if literal.as_ref().is_ok_and(|literal| *literal != escaped) => {
                     return Err(scan.error_at(
                         offset,
-                        "a text contains a backslash, and the file does not show whether that is an escape. For a \
-                         dump of MySQL give --backslash-escapes; for another database add the first line \
-                         `SET standard_conforming_strings = on;`",
+                        "a string contains a backslash, and the file does not show whether it \
+                         is an escape. For a MySQL dump, pass --backslash-escapes; for another \
+                         database, add the first line `SET standard_conforming_strings = on;`",
                     ));
                 }
                 Some((_, Ok(escaped))) => escaped,
@@ -88,7 +90,7 @@ pub(super) fn read<T: Tables>(text: &str, dialect: Dialect) -> Result<Vec<Part>,
     Ok(tables.into_iter().map(|(name, table)| part(name, table, T::SHAPE)).collect())
 }
 
-/// The tables that have the name or the columns of one of the scheduler's.
+/// Keeps the tables whose name or columns match one of the scheduler's tables.
 fn relevant<T: Tables>(
     mut tables: BTreeMap<String, Table>,
     scan: &Scanner<'_>,
@@ -115,7 +117,7 @@ fn relevant<T: Tables>(
     }
 }
 
-/// The columns that any statement names.
+/// Returns every column that any statement names.
 fn all_columns(table: &Table) -> Vec<String> {
     let mut all = table.columns.clone();
     all.extend(table.batches.iter().flat_map(|batch| batch.columns.iter().cloned()));
@@ -230,9 +232,9 @@ mod tests {
 
     #[test]
     fn a_dump_that_was_cut_or_names_no_columns_says_so() {
-        let error = |text: &str| read::<Shop>(text, Dialect::Doubled).expect_err("it is wrong").to_string();
-        assert!(error("INSERT INTO `t` (`id`,`name`) VALUES (1,'a").contains("a text does not end"));
-        assert!(error("INSERT INTO `t` (`id`,`name`) VALUES (1").contains("a row does not end"));
+        let error = |text: &str| read::<Shop>(text, Dialect::Doubled).expect_err("the dump is invalid").to_string();
+        assert!(error("INSERT INTO `t` (`id`,`name`) VALUES (1,'a").contains("a string is not terminated"));
+        assert!(error("INSERT INTO `t` (`id`,`name`) VALUES (1").contains("a row is not terminated"));
         assert!(error("INSERT INTO `t` VALUES (1,'a');").contains("dump the CREATE TABLE too"));
         assert!(error("-- nothing\nCREATE TABLE `log` (`id` int);").starts_with("has no column name"));
     }

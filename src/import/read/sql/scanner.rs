@@ -1,11 +1,11 @@
-//! The lexical level of an SQL dump: comments, names, strings and statement ends.
+//! The lexer for SQL dumps: comments, names, strings and statement ends.
 //!
 //! Whether a backslash escapes the next character depends on the database. The scanner collects evidence for that outside
 //! of strings only, so that a job's own script never decides how it is read.
 
 use super::super::FileError;
 
-/// What a backslash in a string means.
+/// The meaning of a backslash in a string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Backslash {
     /// It escapes the next character, as in MySQL.
@@ -14,7 +14,7 @@ pub(super) enum Backslash {
     Literal,
 }
 
-/// How reliably something reveals the backslash rule; the weakest is first.
+/// The strength of the evidence for a backslash rule, weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Evidence {
     None,
@@ -47,7 +47,7 @@ const STATEMENT_STARTS: [&str; 10] =
 pub(super) struct Scanner<'a> {
     text: &'a str,
     pub(super) rest: &'a str,
-    /// What ends a statement; MySQL's client changes it with `DELIMITER`.
+    /// The statement terminator, which MySQL's client changes with `DELIMITER`.
     pub(super) delimiter: &'a str,
     backslash: Backslash,
     evidence: Evidence,
@@ -113,7 +113,7 @@ impl<'a> Scanner<'a> {
         self.has_more() && self.rest.starts_with(sign)
     }
 
-    /// Consumes `sign` if it is next.
+    /// Consumes `symbol` if it is next.
     pub(super) fn take_sign(&mut self, sign: &str) -> bool {
         let is_there = self.is_at(sign);
         self.rest = if is_there { &self.rest[sign.len()..] } else { self.rest };
@@ -148,7 +148,7 @@ impl<'a> Scanner<'a> {
         word
     }
 
-    /// The last part of a name such as `db`.`table`.
+    /// Consumes a qualified name such as `db`.`table` and returns its last part.
     pub(super) fn name(&mut self) -> Option<String> {
         loop {
             self.has_more();
@@ -174,7 +174,7 @@ impl<'a> Scanner<'a> {
         self.quoted(if open == '[' { ']' } else { open }, Backslash::Literal)
     }
 
-    /// The string that begins here; `None` if it does not end.
+    /// Consumes the string that starts here. Returns `None` if it is not terminated.
     pub(super) fn string(&mut self) -> Option<String> {
         let (start, quote) = (self.offset(), self.rest.chars().next()?);
         let string = self.quoted(quote, self.backslash);
@@ -185,7 +185,7 @@ impl<'a> Scanner<'a> {
         string
     }
 
-    /// The text up to the closing quote, which is doubled inside.
+    /// Consumes the text up to the closing quote. A doubled quote stands for one quote character.
     pub(super) fn quoted(&mut self, close: char, backslash: Backslash) -> Option<String> {
         let mut text = String::new();
         let mut chars = self.rest.char_indices().skip(1).peekable();
@@ -212,7 +212,7 @@ impl<'a> Scanner<'a> {
         None
     }
 
-    /// PostgreSQL's `$tag$text$tag$`, if one begins here.
+    /// Consumes a PostgreSQL `$tag$text$tag$` string, if one starts here.
     pub(super) fn dollar_quoted(&mut self) -> Option<&'a str> {
         let (tag, _) = self.rest.strip_prefix('$')?.split_once('$')?;
         if self.delimiter != ";" || !tag.chars().all(|c| c.is_alphabetic() || c == '_') {
@@ -239,7 +239,7 @@ impl<'a> Scanner<'a> {
         Ok(is_found)
     }
 
-    /// Whether what comes next may follow the last row of an `INSERT`.
+    /// Returns whether the next token may follow the last row of an `INSERT`.
     pub(super) fn is_at_end_of_rows(&mut self) -> bool {
         let is_end =
             !self.has_more() || self.rest.starts_with(self.delimiter) || self.rest.starts_with([';', '/']);
@@ -261,7 +261,7 @@ impl<'a> Scanner<'a> {
     pub(super) fn skip_routine(&mut self) -> Result<(), FileError> {
         let mut depth = 0_u32;
         self.skip_until(|scan| {
-            // With a delimiter of its own, the blocks need not be counted.
+            // With a custom delimiter, there is no need to count nested blocks.
             if scan.delimiter == ";" && !scan.take("END IF") && !scan.take("END LOOP") {
                 match scan.take_any(&["BEGIN", "CASE", "END CASE", "END"]) {
                     Some("BEGIN" | "CASE") => depth += 1,
@@ -315,11 +315,11 @@ impl<'a> Scanner<'a> {
                 }
             };
             if !is_closed {
-                return Err(self.error_at(start, "a text does not end; is the file cut off?"));
+                return Err(self.error_at(start, "a string is not terminated; is the file truncated?"));
             }
         }
         opened
             .first()
-            .map_or(Ok(()), |at| Err(self.error_at(*at, "a bracket is not closed; is the file cut off?")))
+            .map_or(Ok(()), |at| Err(self.error_at(*at, "a bracket is not closed; is the file truncated?")))
     }
 }

@@ -1,4 +1,4 @@
-//! The statements of an SQL dump that define tables or put rows into them.
+//! Parses the statements of an SQL dump that define tables or insert rows.
 //!
 //! A statement that fills or changes a table in a way that is not understood is recorded as that table's problem. The caller
 //! decides whether the table matters.
@@ -10,10 +10,10 @@ use super::super::columns::snake;
 use super::scanner::{Backslash, Evidence, Scanner};
 use super::value::{self, Value};
 
-/// What a `CREATE TABLE` lists besides columns.
+/// The keywords that start a `CREATE TABLE` element other than a column.
 const NOT_COLUMNS: [&str; 9] =
     ["PRIMARY", "UNIQUE", "KEY", "INDEX", "CONSTRAINT", "FULLTEXT", "SPATIAL", "FOREIGN", "CHECK"];
-/// What may stand between `INSERT` and the table's name.
+/// The keywords that may appear between `INSERT` and the table name.
 const INSERT_MODIFIERS: [&str; 8] =
     ["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "IGNORE", "OR REPLACE", "OR IGNORE", "ALL", "INTO"];
 /// Statements without rows. A line that begins with none of the known words is a tool's message or a client's command.
@@ -54,11 +54,12 @@ pub(super) struct Table {
     pub(super) batches: Vec<Batch>,
     /// The first statement that makes its rows unreliable: its offset, and why.
     pub(super) problem: Option<(usize, String)>,
-    /// The same for a deletion. A later `INSERT` clears it, because scripts delete each row before they insert it.
+    /// The offset and keyword of a `DELETE`. A later `INSERT` clears it, because scripts delete each row
+    /// before they insert it.
     pub(super) deletion: Option<(usize, String)>,
 }
 
-/// The tables of a dump by name.
+/// Parses a dump and returns its tables by name.
 pub(super) fn tables(scan: &mut Scanner<'_>) -> Result<BTreeMap<String, Table>, FileError> {
     let mut dump = Dump { scan, tables: BTreeMap::new(), start: 0 };
     while dump.scan.has_more() {
@@ -104,7 +105,7 @@ impl Dump<'_, '_> {
                 return Ok(());
             }
             Some("INSERT" | "REPLACE") => self.insert()?,
-            // Only SQLite has it.
+            // Only SQLite has `PRAGMA`.
             Some("PRAGMA") => self.scan.observe(Backslash::Literal, Evidence::Syntax),
             Some(verb @ ("UPDATE" | "DELETE" | "MERGE")) => self.change(verb),
             Some("LOAD DATA") => self.load_data()?,
@@ -161,7 +162,7 @@ impl Dump<'_, '_> {
             self.scan.skip_element()?;
             has_next = self.scan.take_sign(",");
             if !has_next && !self.scan.take_sign(")") {
-                return Err(self.scan.error("a list of columns does not end; is the file cut off?"));
+                return Err(self.scan.error("a column list is not terminated; is the file truncated?"));
             }
         }
         Ok((columns, defaults))
@@ -206,26 +207,26 @@ impl Dump<'_, '_> {
             if !self.scan.take_sign("(") {
                 return Err(self
                     .scan
-                    .error("a row is missing after VALUES or a comma; is the file cut off?"));
+                    .error("a row is missing after VALUES or a comma; is the file truncated?"));
             }
             let mut row = vec![value::element(self.scan)?];
             while self.scan.take_sign(",") {
                 row.push(value::element(self.scan)?);
             }
             if !self.scan.take_sign(")") {
-                return Err(self.scan.error("a row does not end; is the file cut off?"));
+                return Err(self.scan.error("a row is not terminated; is the file truncated?"));
             }
             rows.push(row);
             if !self.scan.take_sign(",") && !self.scan.is_at("(") {
                 break;
             }
         }
-        // Anything else here, such as a tool's message between two rows, would hide the rows behind it.
+        // Anything else here, such as a tool's message between two rows, would hide the following rows.
         if self.scan.is_at_end_of_rows() {
             return Ok(rows);
         }
         let found: String = self.scan.rest.lines().next().unwrap_or("").chars().take(40).collect();
-        Err(self.scan.error(&format!("{found:?} follows a row, where a comma or a semicolon belongs")))
+        Err(self.scan.error(&format!("{found:?} follows a row; expected a comma or a semicolon")))
     }
 
     fn copy(&mut self) -> Result<(), FileError> {
@@ -242,7 +243,7 @@ impl Dump<'_, '_> {
             if self.scan.rest.is_empty() {
                 return Err(self
                     .scan
-                    .error_at(self.start, "the COPY block has no final \\. line; is the file cut off?"));
+                    .error_at(self.start, "the COPY block has no final \\. line; is the file truncated?"));
             }
             match self.scan.line() {
                 line if line.trim_end() == "\\." => break,

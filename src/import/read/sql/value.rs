@@ -7,13 +7,13 @@ use super::scanner::{Backslash, Scanner};
 pub(super) enum Value {
     /// A string without its quotes, or a number or keyword as it is written.
     Literal(String),
-    /// Something that only the database can compute, as it is written.
+    /// An expression that only the database can evaluate, as it is written.
     Expression(String),
     /// The keyword `DEFAULT`.
     Default,
 }
 
-/// One element of a list, up to its comma or closing bracket.
+/// Consumes one element of a list, up to its comma or closing bracket.
 pub(super) fn element(scan: &mut Scanner<'_>) -> Result<Value, FileError> {
     scan.has_more();
     let start = scan.rest;
@@ -34,7 +34,7 @@ pub(super) fn element(scan: &mut Scanner<'_>) -> Result<Value, FileError> {
     }
 }
 
-/// The literal that begins here, if any.
+/// Consumes the literal that starts here, if any.
 pub(super) fn literal(scan: &mut Scanner<'_>) -> Result<Option<Value>, FileError> {
     scan.has_more();
     if let Some(text) = scan.dollar_quoted() {
@@ -61,9 +61,9 @@ pub(super) fn literal(scan: &mut Scanner<'_>) -> Result<Option<Value>, FileError
 fn string(scan: &mut Scanner<'_>, prefix: &str) -> Result<Value, FileError> {
     let start = scan.rest;
     let text = if prefix == "e" { scan.quoted('\'', Backslash::Escape) } else { scan.string() };
-    let text = text.ok_or_else(|| scan.error("a text does not end; is the file cut off?"))?;
+    let text = text.ok_or_else(|| scan.error("a string is not terminated; is the file truncated?"))?;
     if scan.rest.starts_with(|c: char| c.is_alphanumeric() || c == '\\') {
-        return Err(scan.error("a text goes on after its closing quote; is a quote in it not escaped?"));
+        return Err(scan.error("a string continues after its closing quote; does it contain an unescaped quote?"));
     }
     Ok(match prefix {
         "b" => Value::Literal(format!("b'{text}'")),
@@ -73,7 +73,7 @@ fn string(scan: &mut Scanner<'_>, prefix: &str) -> Result<Value, FileError> {
     })
 }
 
-/// Tools write binary columns in hexadecimal.
+/// Decodes a binary column that a tool wrote in hexadecimal.
 fn hex(digits: &str) -> Value {
     let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
     match (0..digits.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>() {
