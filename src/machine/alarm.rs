@@ -1,68 +1,70 @@
-//! The life of an alarm: raised, seen again, recovered, and told to the targets.
+//! The lifecycle of an alarm: it is raised, refreshed and recovered, and its targets are notified.
 //!
-//! A row by rule and subject, so that an alarm is one whoever leads and however often it is evaluated. A row that was told
-//! remembers it: what it does not remember is told again, so a target hears at least once. Alarms that only one node can
-//! know have the same life in its memory.
+//! There is one row per rule and subject, so an alarm keeps its identity across leader changes and repeated
+//! evaluations. The row records each notification. A notification that was not recorded is sent again, so
+//! delivery is at least once. Alarms that only one node can detect follow the same lifecycle in that node's
+//! memory.
 
 use serde::{Deserialize, Serialize};
 
 use super::limits::{ALARM_TARGETS_MAX, ALARM_TOLD_WITHIN};
 use crate::domain::{AlarmId, AlarmSeverity, AlarmTarget, Millis, Timestamp};
 
-/// An alarm, raised or recovered.
+/// A raised or recovered alarm.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AlarmRow {
-    /// Of this time that it was raised.
+    /// Identifies this occasion on which the alarm was raised.
     pub id: AlarmId,
     pub raised: Timestamp,
-    /// None while it is raised.
+    /// `None` while the alarm is raised.
     pub recovered: Option<Timestamp>,
-    /// When it was last found to hold; refreshed about once a minute.
+    /// When the alarm's condition was last observed. It is refreshed about once a minute.
     pub seen: Timestamp,
     pub reading: AlarmReading,
-    /// It recovered under a silence: who did not hear of its beginning need not hear of its end.
+    /// Whether the alarm recovered while it was silenced. A target that was not notified of the start is then
+    /// not notified of the recovery.
     pub hushed: bool,
-    /// Who was told what, oldest first.
+    /// The last notification of each target, oldest first.
     pub told: Vec<Told>,
 }
 
-/// What was measured.
+/// The measurement that caused an alarm.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AlarmReading {
     pub severity: AlarmSeverity,
     /// In the rule's unit.
     pub value: i64,
     pub threshold: i64,
-    /// One line for people.
+    /// A human-readable one-line description.
     pub text: String,
 }
 
-/// What a target is told of an alarm.
+/// The state change that a notification reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum AlarmNews {
     Raised,
     Recovered,
 }
 
-/// What a target was told last.
+/// The last notification that a target received.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Told {
     pub target: AlarmTarget,
     pub news: AlarmNews,
     pub at: Timestamp,
-    /// How often: more than once if it is repeated while the alarm stays.
+    /// How many times it was sent. This exceeds 1 if it is repeated while the alarm stays raised.
     pub times: u32,
 }
 
-/// What a target is to be told.
+/// A notification that is due for a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owed {
     pub news: AlarmNews,
-    /// How often it was told before.
+    /// How many times it was sent before.
     pub times: u32,
 }
 
-/// Nobody is told of it until then.
+/// Suppresses the notifications of an alarm until the time `until`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SilenceRow {
     pub since: Timestamp,
@@ -71,7 +73,8 @@ pub struct SilenceRow {
 }
 
 impl AlarmRow {
-    /// The row after a reading that is bad; `id` is for an alarm that was not raised.
+    /// Returns the row after a reading that violates the rule. `id` is used only if the alarm is not already
+    /// raised.
     pub fn raise(before: Option<&AlarmRow>, id: AlarmId, reading: AlarmReading, now: Timestamp) -> AlarmRow {
         match before.filter(|row| row.is_raised()) {
             Some(row) => AlarmRow { seen: now, reading, ..row.clone() },
@@ -91,13 +94,14 @@ impl AlarmRow {
         self.recovered.is_none()
     }
 
-    /// The row after it is over; none if it was over before.
+    /// Returns the row after recovery, or `None` if the alarm had already recovered.
     #[must_use]
     pub fn recover(&self, now: Timestamp, hushed: bool) -> Option<AlarmRow> {
         self.is_raised().then(|| AlarmRow { recovered: Some(now), hushed, ..self.clone() })
     }
 
-    /// The row after a target was told; none if that was of another time, or is known already.
+    /// Returns the row after a target was notified. Returns `None` if the notification was for another
+    /// occasion, or if a later transition is already recorded.
     #[must_use]
     pub fn tell(
         &self,
@@ -119,7 +123,8 @@ impl AlarmRow {
         Some(row)
     }
 
-    /// What the target is to be told now. An alarm that is raised is told again after `repeat` if that is not zero.
+    /// Returns the notification that is due for the target. A raised alarm is repeated after `repeat`, unless
+    /// that is zero.
     pub fn owes(&self, target: &AlarmTarget, now: Timestamp, repeat: Millis) -> Option<Owed> {
         let told = self.told.iter().find(|told| told.target == *target);
         match (self.recovered, told) {
@@ -132,7 +137,8 @@ impl AlarmRow {
                 let owed = Owed { news: AlarmNews::Recovered, times: 0 };
                 (told.news == AlarmNews::Raised).then_some(owed)
             }
-            // It came and went before anybody could be told: worth a word while it is fresh.
+            // The alarm recovered before the target was notified. Report the recovery only while it is
+            // recent.
             (Some(recovered), None) => {
                 let owed = Owed { news: AlarmNews::Recovered, times: 0 };
                 (!self.hushed && now.since(recovered) <= ALARM_TOLD_WITHIN).then_some(owed)
@@ -185,7 +191,7 @@ mod tests {
         assert_eq!(over.recover(at(21), false), None);
         let back = raised(2, 30, Some(&over));
         assert_eq!((back.id.as_u64(), back.raised, owed(&back, 30)), (2, at(30), Some(AlarmNews::Raised)));
-        // A word about the first time comes late and says nothing about the second.
+        // A late notification about the first occasion does not count for the second.
         assert_eq!(back.tell(AlarmId::from_u64(1), &ops(), AlarmNews::Raised, at(31)), None);
     }
 
@@ -199,7 +205,7 @@ mod tests {
         let over = row.recover(at(80), false).unwrap();
         let over = over.tell(row.id, &ops(), AlarmNews::Recovered, at(81)).unwrap();
         assert_eq!(over.owes(&ops(), at(9_000), REPEAT), None);
-        assert_eq!(over.tell(row.id, &ops(), AlarmNews::Raised, at(82)), None, "the end was told already");
+        assert_eq!(over.tell(row.id, &ops(), AlarmNews::Raised, at(82)), None, "the recovery was already notified");
     }
 
     #[test]

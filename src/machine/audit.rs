@@ -1,7 +1,8 @@
-//! The audit: who changed what by hand, from where and why, and what came of it. Written with the act itself, so that none is
-//! without it and nothing is in it that did not happen; kept for a time and up to a number.
+//! The audit log of manual operations. A record holds the caller, its address, its reason and the change. It
+//! is written by the same command as the operation, so every change has a record and every record has a
+//! change. Records are retained up to an age and a count.
 //!
-//! Records are numbered without a gap, so that the oldest is found without looking for it. A submit is recorded only
+//! Records are numbered consecutively, so the oldest one is found without a scan. A submit is recorded only
 //! if it replaces a job: there are too many others, and a job records its submitter.
 
 use serde::{Deserialize, Serialize};
@@ -19,33 +20,33 @@ use crate::domain::{
     Timestamp, TokenId,
 };
 
-/// An act that changed something.
+/// An audit record of an operation that changed something.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AuditRow {
     pub at: Timestamp,
     pub actor: Actor,
     pub deed: Deed,
-    /// As whom the actor signed it, where he may write that himself; may be empty.
+    /// The name that the caller gave for itself, in commands that have such a field; may be empty.
     pub signed: String,
-    /// In his words; may be empty.
+    /// The caller's reason; may be empty.
     pub reason: String,
 }
 
-/// What was done, and to what.
+/// An audited operation and its target.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Deed {
     Job(AuditedJob, JobDeed),
     Group(NodeGroup, GroupDeed),
     TaskTracker(NodeGroup, Identity, TaskTrackerDeed),
     Token(TokenId, TokenDeed),
-    /// Until when nobody is told; none ended a silence.
+    /// An alarm was silenced until this time. `None` means that a silence was ended.
     Alarm(AlarmRule, Option<AlarmSubject>, Option<Timestamp>),
     Limits(Vec<LimitSet>),
-    /// What no other row shows.
+    /// An operation that changes no table.
     Note(Note),
 }
 
-/// A job as it was called then: it may be forgotten since.
+/// The identifiers of a job at the time of the operation. The job may have been purged since.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AuditedJob {
     pub id: JobId,
@@ -55,18 +56,18 @@ pub struct AuditedJob {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum JobDeed {
-    /// Nothing of it will run.
+    /// The job was cancelled, and none of its runs will start.
     Cancelled,
-    /// What executes is asked to stop.
+    /// The job's executing runs were asked to stop.
     CancelRequested,
     Terminated(RunId),
-    /// It runs again as this run.
+    /// A run was retried as this new run.
     Retried(RunId),
     Suspended,
     Resumed,
     Triggered(RunId),
     Deleted,
-    /// It has this revision now.
+    /// The job now has this revision.
     Updated(u32),
     /// A submit replaced the job, which has this revision now.
     Replaced(u32),
@@ -79,7 +80,7 @@ pub enum GroupDeed {
     Paused,
     Resumed,
     Deleted,
-    /// So much feedback is told again.
+    /// This many feedback items were queued for delivery again.
     FeedbackRetried(u32),
     FeedbackDropped(u32),
 }
@@ -87,11 +88,11 @@ pub enum GroupDeed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum TaskTrackerDeed {
     Drained {
-        /// Its process shall also end.
+        /// Whether the process was also asked to exit.
         leave: bool,
     },
     Undrained,
-    /// None leaves it to the TaskTracker again.
+    /// The concurrency override was set, or removed if `None`.
     Slots(Option<u32>),
 }
 
@@ -101,6 +102,7 @@ pub enum TokenDeed {
     Revoked { name: Identity },
 }
 
+/// A change of one cluster limit.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LimitSet {
     /// One of [`FIELDS`].
@@ -109,13 +111,13 @@ pub struct LimitSet {
     pub to: u64,
 }
 
-/// What was done outside of the tables.
+/// An operation that took effect outside the tables, such as a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Note {
     pub what: NoteOf,
-    /// Which JobTracker, by its name or address; empty for all of them.
+    /// The name or address of the affected JobTracker; empty for all of them.
     pub node: String,
-    /// More for people, such as the new log filter.
+    /// Human-readable details, such as the new log filter.
     pub detail: String,
 }
 
@@ -131,7 +133,7 @@ pub enum NoteOf {
 }
 
 impl NoteOf {
-    /// The words of the command line that do this.
+    /// Returns the audit action name, which is the CLI subcommand that performs the operation.
     pub fn words(self) -> &'static str {
         match self {
             NoteOf::NodeAdded => "cluster add",
@@ -145,11 +147,11 @@ impl NoteOf {
     }
 }
 
-/// The numbers of the records that are kept.
+/// The range of the numbers of retained records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AuditSpan {
     pub first: u64,
-    /// Of the next one.
+    /// The number of the next record.
     pub next: u64,
 }
 
@@ -159,7 +161,7 @@ impl AuditSpan {
     }
 }
 
-/// What must be known of an act before it is done, since it may be gone afterwards.
+/// The state that an audit record needs. It is captured before the operation, which may delete or change it.
 pub(super) struct Before {
     job: Option<AuditedJob>,
     limits: Limits,
@@ -193,7 +195,7 @@ impl Before {
         Ok(Before { job, limits: *change.limits() })
     }
 
-    /// Writes down what came of the act, if it changed anything.
+    /// Writes an audit record if the operation changed anything.
     pub(super) fn write(self, change: &mut Change<'_>, actor: &Actor, act: &Command, reply: &Reply) {
         let act = act.innermost();
         let Some(deed) = self.deed(change, act, reply) else { return };
@@ -222,7 +224,7 @@ impl Before {
             (_, Reply::Acted(ActAnswer::Triggered(run))) => on_job(JobDeed::Triggered(*run)),
             (_, Reply::Acted(ActAnswer::Deleted(_))) => on_job(JobDeed::Deleted),
             (_, Reply::Acted(ActAnswer::Dismissed(run))) => on_job(JobDeed::Dismissed(*run)),
-            // It may be that the job had nothing left to go on with.
+            // `Ended` means that the job had no runs left to start.
             (Command::Suspend(_), Reply::Acted(ActAnswer::Suspended(_) | ActAnswer::Ended(_))) => {
                 on_job(JobDeed::Suspended)
             }
@@ -256,7 +258,7 @@ impl Before {
                 Some(Deed::Token(id.clone(), deed))
             }
             (Command::SetToken(SetToken::Revoke(id)), Reply::Switched(true)) => {
-                // The indexes are as they were before.
+                // The indexes still show the state before this command.
                 let name = change.indexes().token(id)?.token.name.clone();
                 Some(Deed::Token(id.clone(), TokenDeed::Revoked { name }))
             }
@@ -299,7 +301,7 @@ fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
     }
 }
 
-/// As whom its actor signed an act, and his reason.
+/// Returns the name that the caller gave for itself, and its reason.
 fn said(act: &Command) -> (&str, &str) {
     match act {
         Command::Cancel(it) => ("", &it.reason),
@@ -322,7 +324,8 @@ fn changed(old: &Limits, new: &Limits) -> Vec<LimitSet> {
     set.map(|field| LimitSet { name: field.name.into(), from: field.get(old), to: field.get(new) }).collect()
 }
 
-/// Forgets the oldest records until the rest is young enough and not too many; false if there are more than `budget`.
+/// Purges the oldest records until none is older than `oldest_retained` and at most `records_max` remain.
+/// Returns false if it used up `budget` deletions.
 pub(super) fn forget_old(
     change: &mut Change<'_>,
     oldest_kept: Timestamp,
@@ -345,7 +348,7 @@ pub(super) fn forget_old(
 }
 
 impl Deed {
-    /// The words of the command line that do this.
+    /// Returns the audit action name, which is the CLI subcommand that performs the operation.
     pub fn words(&self) -> &'static str {
         match self {
             Deed::Job(_, deed) => match deed {
@@ -389,7 +392,8 @@ impl Deed {
         }
     }
 
-    /// To what it was done: a job, a run, a TaskTracker, a token and so on; empty if to the whole cluster.
+    /// Returns the target of the operation, such as a job, run, TaskTracker or token. It is empty for the
+    /// whole cluster.
     pub fn target(&self) -> String {
         match self {
             Deed::Job(_, JobDeed::Terminated(run) | JobDeed::Dismissed(run)) => run.to_string(),

@@ -1,50 +1,52 @@
-//! What the machine needs from the disk: point reads and bounded, ordered scans. Writes go the other way, a sealed
-//! layer at a time, and are the store's business.
+//! The interface through which the state machine reads from disk: point reads and bounded, ordered scans.
+//! Writes do not use it: the storage module flushes one sealed write buffer at a time.
 
 use std::fmt;
 use std::sync::Arc;
 
 use super::level::NEWEST;
 
-/// A key and its row, as the disk has them.
+/// An encoded key and its encoded row, as stored on disk.
 pub type RawRow = (Vec<u8>, Vec<u8>);
 
-/// Is told a key and its row.
+/// A callback that receives an encoded key and its encoded row.
 pub type Told<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), BaseError> + 'a;
 
-/// Rows that are read together where a base does nothing better.
+/// The batch size of the default implementation of [`BaseStore::for_each`].
 const EACH_ROWS: usize = 256;
 
-/// The smallest key after this one.
+/// Returns the smallest key that is greater than `key`.
 pub(super) fn after(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key
 }
 
-/// The durable tables below the in-memory layers.
+/// The durable tables below the in-memory write buffers.
 pub trait Base: Send + Sync + fmt::Debug {
-    /// # Errors
-    /// Only storage can fail, and then the node stops.
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError>;
-
-    /// Many rows at once, in the order of their keys here.
+    /// Reads the row with this key.
     ///
     /// # Errors
-    /// Only storage can fail, and then the node stops.
+    /// Fails only if storage fails. The node then stops.
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError>;
+
+    /// Reads many rows at once and returns them in the order of `keys`.
+    ///
+    /// # Errors
+    /// Fails only if storage fails. The node then stops.
     fn get_many(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, BaseError> {
         keys.iter().map(|key| self.get(key)).collect()
     }
 
-    /// The first `limit` rows with `from <= key < to`, in the order of their keys.
+    /// Returns the first `limit` rows with `from <= key < to`, in key order.
     ///
     /// # Errors
-    /// Only storage can fail, and then the node stops.
+    /// Fails only if storage fails. The node then stops.
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError>;
 
-    /// Tells each row with `from <= key < to`, in the order of their keys, without keeping it.
+    /// Passes each row with `from <= key < to` to `visit`, in key order, without collecting the rows.
     ///
     /// # Errors
-    /// If storage fails, or as soon as `tell` does.
+    /// Fails if storage fails, or as soon as `visit` fails.
     fn each(&self, from: &[u8], to: &[u8], tell: &mut Told<'_>) -> Result<(), BaseError> {
         let mut from = from.to_vec();
         loop {
@@ -57,21 +59,23 @@ pub trait Base: Send + Sync + fmt::Debug {
         }
     }
 
-    /// Tells the first `limit` rows with `from <= key < to`, in the order of their keys, without keeping them.
+    /// Passes the first `limit` rows with `from <= key < to` to `visit`, in key order, without collecting
+    /// them.
     ///
     /// # Errors
-    /// If storage fails, or as soon as `tell` does.
+    /// Fails if storage fails, or as soon as `visit` fails.
     fn some(&self, from: &[u8], to: &[u8], limit: usize, tell: &mut Told<'_>) -> Result<(), BaseError> {
         self.scan(from, to, limit)?.iter().try_for_each(|(key, row)| tell(key, row))
     }
 
-    /// The last `limit` rows with `from <= key < to`, from the last one back.
+    /// Returns the last `limit` rows with `from <= key < to`, in reverse key order.
     ///
     /// # Errors
-    /// Only storage can fail, and then the node stops.
+    /// Fails only if storage fails. The node then stops.
     fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError>;
 
-    /// The same as it is now, whatever is written later. One that is not written to while it is read gives itself.
+    /// Returns a point-in-time view that later writes do not affect. A store that is never written while it
+    /// is read may return itself.
     fn frozen(&self) -> Arc<dyn Base + '_>;
 }
 
@@ -105,18 +109,19 @@ impl<B: Base + ?Sized> Base for &B {
     }
 }
 
-/// The disk failed, or holds what this version cannot read.
+/// The disk failed, or it contains data that this version cannot read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BaseError {
     #[error("storage failed: {0}")]
     Storage(String),
     #[error("row {key} cannot be read: {problem}")]
     Corrupt { key: String, problem: String },
-    #[error("the cluster's feature level is {is}; this release knows up to {NEWEST}: use the newer release")]
+    #[error("the cluster's feature level is {is}, but this release supports only levels up to \
+     {NEWEST}; use the newer release")]
     Level { is: u32 },
 }
 
-/// A base without rows, for a machine that lives in memory only.
+/// An empty base store, for a state machine that exists only in memory.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoBase;
 

@@ -1,5 +1,5 @@
-//! The rows as a command finds them. What only the disk had is remembered for the commands that come next: whoever starts
-//! a run hears of its end soon.
+//! Reads the rows as they were before the current command. Rows that had to be read from disk are cached for
+//! later commands, because a run that starts usually finishes soon afterwards.
 
 use std::cell::RefCell;
 
@@ -12,14 +12,14 @@ use super::key::Key;
 use super::row::Row;
 use super::tables::Tables;
 
-/// What the disk has under some keys.
+/// The results of disk reads, by key.
 type Found = IndexMap<Key, Option<Row>, RandomState>;
 
 #[derive(Debug)]
 pub(super) struct Before<'a> {
     tables: &'a Tables,
     found: RefCell<Found>,
-    /// The watched row that was read last: what is read is often what is written next.
+    /// The indexed row that was read last. A command often writes the row that it has just read.
     last_read: RefCell<Option<(Key, Option<Row>)>>,
 }
 
@@ -28,7 +28,7 @@ impl Before<'_> {
         Before { tables, found: RefCell::default(), last_read: RefCell::default() }
     }
 
-    /// The rows that were read from disk.
+    /// Returns the rows that were read from disk.
     pub(super) fn finish(self) -> impl Iterator<Item = (Key, Row)> + use<> {
         self.found.into_inner().into_iter().filter_map(|(key, row)| Some((key, row?)))
     }
@@ -41,7 +41,7 @@ impl Before<'_> {
         Ok(row)
     }
 
-    /// What an index must know of a row that is written now.
+    /// Returns the old value of a row that is about to be written, if an in-memory index needs it.
     pub(super) fn watched(&self, key: &Key) -> Result<Option<Row>, BaseError> {
         match self.last_read.take() {
             Some((read, row)) if read == *key => Ok(row),
@@ -65,8 +65,8 @@ impl Before<'_> {
         Ok(row)
     }
 
-    /// Reads what is looked at next together, as far as only the disk has it: one by one, that takes longer than all else that
-    /// becomes of it.
+    /// Prefetches in one batch the rows that are only on disk. Reading them one by one would take longer than
+    /// all other work on them.
     pub(super) fn read_ahead(&self, keys: impl Iterator<Item = Key>) -> Result<(), BaseError> {
         self.found.borrow_mut().extend(self.tables.on_disk_together(keys)?);
         Ok(())

@@ -1,8 +1,8 @@
-//! A map by ids that mostly come in their order, as those of jobs, runs and executions do: each is put after the others, and
-//! whoever looked for one mostly looks for the next one then. A tree finds each of them anew from its root, a dozen times a
-//! job.
+//! An ordered map for ids that are mostly inserted in ascending order, such as the ids of jobs, runs and
+//! executions. Inserts append to a vector, and a lookup first tries the position of the previous lookup and
+//! the one after it. A B-tree would search from its root each time, about a dozen times per job.
 //!
-//! What comes late, after a greater id, is in a tree beside them.
+//! An id that is inserted after a greater id goes into a separate B-tree.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::{self, Entry};
@@ -13,17 +13,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub(super) type Range<K> = (Bound<K>, Bound<K>);
 
-/// So many places of what went are kept before any is given back; tests are to see it often.
+/// The number of tombstones that are tolerated before the vector is compacted. It is small in tests so that
+/// they compact often.
 const GONE_MAX: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 64 };
 
 pub(super) struct ById<K, V> {
-    /// In the order of their ids. What goes leaves its place for a while.
+    /// Sorted by id. A removed entry leaves a tombstone until the next compaction.
     in_order: Vec<(K, Option<V>)>,
-    /// How many have left theirs.
+    /// The number of tombstones in `in_order`.
     gone: usize,
-    /// Those that are less than the last one in order, and have no place there.
+    /// Entries whose id is less than the last id of `in_order` and has no position there.
     late: BTreeMap<K, V>,
-    /// The place that was looked for last.
+    /// The position of the last lookup.
     near: AtomicUsize,
 }
 
@@ -49,7 +50,7 @@ impl<K: Copy + Ord, V> ById<K, V> {
         }
     }
 
-    /// What is under the id becomes what `new` makes of it, or goes.
+    /// Replaces the value under `id` with the result of `new`. `None` removes the entry.
     pub(super) fn replace(&mut self, id: K, new: impl FnOnce(Option<&V>) -> Option<V>) {
         if self.in_order.last().is_none_or(|(last, _)| *last < id) {
             if let Some(value) = new(None) {
@@ -74,13 +75,15 @@ impl<K: Copy + Ord, V> ById<K, V> {
         self.replace(*id, |_| None);
     }
 
-    /// All of them, in order.
+    /// Iterates over all entries in id order.
     pub(super) fn iter(&self) -> Walk<'_, K, V> {
         self.range((Bound::Unbounded, Bound::Unbounded))
     }
 
+    /// Iterates over the entries in a range of ids.
+    ///
     /// # Panics
-    /// If the range ends before its start.
+    /// Panics if the range ends before its start.
     pub(super) fn range(&self, (from, to): Range<K>) -> Walk<'_, K, V> {
         let first = match from {
             Bound::Included(from) => self.in_order.partition_point(|(id, _)| *id < from),
@@ -95,7 +98,8 @@ impl<K: Copy + Ord, V> ById<K, V> {
         Walk { in_order: self.in_order[first..end].iter(), late: self.late.range((from, to)) }
     }
 
-    /// Where an id is in order, whether it has gone or not: at or after the last one that was looked for, or anywhere.
+    /// Returns the position of an id in `in_order`, even if it is a tombstone. It tries the position of the
+    /// last lookup and the next one before a binary search.
     fn place(&self, id: &K) -> Option<usize> {
         let near = self.near.load(Ordering::Relaxed);
         let is_there = |place: &usize| self.in_order.get(*place).is_some_and(|(other, _)| other == id);
@@ -107,7 +111,8 @@ impl<K: Copy + Ord, V> ById<K, V> {
         Some(place)
     }
 
-    /// Gives back the places of what went, once they are the most. The last one stays: what is less may be in the tree.
+    /// Removes the tombstones once they are the majority. The last entry stays even if it is a tombstone,
+    /// because smaller ids may be in `late`.
     fn give_back(&mut self) {
         if self.gone > GONE_MAX && self.gone > self.in_order.len() / 2 {
             let last = self.in_order.pop();
@@ -130,7 +135,7 @@ pub(super) fn in_tree<K: Ord, V>(place: Entry<'_, K, V>, new: impl FnOnce(Option
     }
 }
 
-/// A range of a map, from either end.
+/// A double-ended iterator over a range of the map.
 pub(super) struct Walk<'a, K, V> {
     in_order: slice::Iter<'a, (K, Option<V>)>,
     late: btree_map::Range<'a, K, V>,
@@ -176,7 +181,7 @@ impl<K: Copy + Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for ById<K, V> {
     }
 }
 
-/// Whatever way they came.
+/// Compares the entries, regardless of insertion order.
 impl<K: Copy + Ord, V: PartialEq> PartialEq for ById<K, V> {
     fn eq(&self, other: &ById<K, V>) -> bool {
         self.len() == other.len() && self.iter().eq(other.iter())
@@ -199,7 +204,7 @@ mod tests {
         ) {
             let (mut map, mut tree) = (ById::default(), BTreeMap::new());
             for (step, (id, value)) in (0_u16..).zip(steps) {
-                // They grow, with some before and some after the others.
+                // The ids grow, but some arrive out of order.
                 let id = step / 2 + id;
                 prop_assert_eq!(map.get(&id), tree.get(&id));
                 map.replace(id, |old| {
@@ -245,6 +250,6 @@ mod tests {
             }
         }
         assert_eq!(map.len(), 100);
-        assert!(map.in_order.len() <= 130, "{} places for 100", map.in_order.len());
+        assert!(map.in_order.len() <= 130, "{} positions for 100 entries", map.in_order.len());
     }
 }

@@ -1,8 +1,9 @@
-//! What must hold of the tables at every index, as code: tests call it after each step, the simulation at the end of
-//! a seed. One function an invariant.
+//! The invariants that the tables must satisfy at every log index, one function per invariant. Tests check
+//! them after each step, and the simulation at the end of each seed.
 //!
-//! It reads every row into memory and is far from the hot path. Not here: that a session executes no more than its
-//! capacity, since a hello may lower the capacity below what executes already; the model test holds `Dispatch` to it.
+//! The check reads every row into memory and is not for the hot path. It does not check that a session
+//! executes at most as many runs as its concurrency, because a reconnecting TaskTracker may lower its
+//! concurrency below its current executions. The model test checks that `Dispatch` respects the concurrency.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -32,18 +33,18 @@ use crate::domain::{
     SessionId, TaskId, Timestamp, TokenId,
 };
 
-/// A promise that the tables break, for a person to read.
+/// A violated invariant, with a human-readable message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Violation {
-    #[error("row {0} is of another table than its key")]
+    #[error("row {0} belongs to a different table than its key")]
     MixedUp(String),
-    #[error("the index {0} is not what a scan of the rows gives")]
+    #[error("index {0} differs from an index rebuilt from the rows")]
     IndexDiffers(&'static str),
-    #[error("id {0} was given twice")]
+    #[error("id {0} was assigned twice")]
     IdRepeats(Position),
-    #[error("id {0} is from the future: nothing after {1} was applied")]
+    #[error("id {0} is greater than {1}, the last id of the applied entries")]
     IdFromTheFuture(Position, Position),
-    #[error("run {0} is live and has ended")]
+    #[error("run {0} is both active and finished")]
     LiveAndEnded(RunId),
     #[error("run {0}: {1}")]
     Run(RunId, String),
@@ -51,41 +52,41 @@ pub enum Violation {
     Job(JobId, String),
     #[error("task {0}/{1}: {2}")]
     TaskKey(NodeGroup, TaskId, String),
-    #[error("group {0} counts {1} finished runs and keeps {2}")]
+    #[error("node group {0} counts {1} finished runs but retains {2}")]
     Kept(NodeGroup, u64, u64),
     #[error("client session {0}: {1}")]
     Client(ClientId, String),
-    #[error("the history of {0} counts {1} and has {2}")]
+    #[error("the {0} history counts {1} but contains {2}")]
     History(&'static str, u64, u64),
-    #[error("the history of {0} has two of the same kind in a row, the second at {1}")]
+    #[error("node {0} has two consecutive events of the same kind, the second at {1}")]
     NodeHistory(Identity, Timestamp),
     #[error("alarm {0} of {1}: {2}")]
     Alarm(AlarmRule, AlarmSubject, &'static str),
-    #[error("request {0}: its row and its age do not match")]
+    #[error("request {0}: its row and its entry in the age index do not match")]
     Request(RequestId),
     #[error("feedback of {0}: {1}")]
     Feedback(NodeGroup, String),
-    #[error("group {0} counts {2} {1} and its runs show {3}")]
+    #[error("node group {0} has a counter of {2} for {1}, but its runs add up to {3}")]
     Counter(NodeGroup, &'static str, u64, u64),
-    #[error("group {0}: its rows of series are ahead of its counters")]
+    #[error("node group {0}: its sampled counters are greater than its current counters")]
     Sampled(NodeGroup),
-    #[error("{0} rows of series are counted and {1} are there")]
+    #[error("{0} statistics rows are counted, but {1} exist")]
     StatsRows(u64, u64),
-    #[error("series: {0} is not of a whole minute, or of one to come")]
+    #[error("statistics row {0} is not at a whole minute, or is in the future")]
     StatsMinute(String),
 }
 
 impl Machine {
-    /// All broken promises; none on a sound machine.
+    /// Returns all violated invariants. The list is empty if the state is consistent.
     ///
     /// # Errors
-    /// If the disk fails or holds what this version cannot read.
+    /// Fails if the disk fails or contains data that this version cannot read.
     pub fn check(&self) -> Result<Vec<Violation>, BaseError> {
         check(&self.tables)
     }
 }
 
-/// All broken promises of these tables.
+/// Returns all invariants that these tables violate.
 pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
     let mut found = Vec::new();
     let rows = Rows::read(tables, &mut found)?;
@@ -130,7 +131,7 @@ struct Rows {
     ledger: BTreeMap<RunId, Arc<LedgerRow>>,
     finished: BTreeSet<(NodeGroup, Timestamp, RunId)>,
     dead_runs: BTreeSet<(NodeGroup, Timestamp, RunId)>,
-    /// What each line takes.
+    /// The size of each line.
     job_log: BTreeMap<(RunId, Position), u64>,
     trackers: BTreeMap<(NodeGroup, Identity), Arc<TrackerRow>>,
     groups: BTreeMap<NodeGroup, GroupRow>,
@@ -163,7 +164,7 @@ impl Rows {
         Ok(rows)
     }
 
-    /// Gives the key back if the row is not of its table.
+    /// Adds a row. Returns the key if the row belongs to a different table.
     fn add(&mut self, key: Key, row: Row) -> Option<Key> {
         match (key, row) {
             (Key::Mark(_), Row::Mark(_)) | (Key::Meta, Row::Meta(_)) => {}
@@ -250,7 +251,8 @@ impl Rows {
     }
 }
 
-/// A live run has one state by its type, so what is left is: it has not ended, and its job knows it.
+/// A run is not both active and finished, its job exists, and its number was assigned. The type of an active
+/// run already ensures that it has exactly one state.
 fn runs_have_one_place(rows: &Rows, found: &mut Vec<Violation>) {
     for run in rows.live.keys().filter(|run| rows.ledger.contains_key(run)) {
         found.push(Violation::LiveAndEnded(*run));
@@ -266,20 +268,21 @@ fn runs_have_one_place(rows: &Rows, found: &mut Vec<Violation>) {
             }
         };
         if run.number >= next {
-            found.push(Violation::Run(*run, format!("its number was not given yet, the next one is {next}")));
+            found.push(Violation::Run(*run, format!("its number has not been assigned yet; the next number is {next}")));
         }
     }
 }
 
-/// Executions that ended neither as a retry nor as a reclaim nor interrupted. Interrupted ones are counted among the
-/// attempts that are kept; when some are not, the answer is the nearest that the rest allows.
+/// Returns the number of executions that did not end in a retry, a reclaim or an interruption. Interruptions
+/// are counted from the retained attempts. If attempts may have been dropped, the result is capped at `cap`.
 fn left(executions: u32, counted: u32, attempts: &[Attempt], most: i64) -> i64 {
     let interrupted = attempts.iter().filter(|attempt| attempt.end == AttemptEnd::Interrupted).count();
     let left = i64::from(executions) - i64::from(counted) - i64::try_from(interrupted).unwrap_or(i64::MAX);
     if attempts.len() < ATTEMPTS_KEPT { left } else { left.min(most) }
 }
 
-/// Each execution ended as a retry or a reclaim or interrupted, or is the current one; a returned push does not count.
+/// Each execution is the current one or ended in a retry, a reclaim or an interruption. A push that the
+/// TaskTracker returned does not count.
 fn runs_add_up(rows: &Rows, found: &mut Vec<Violation>) {
     for (run, live) in &rows.live {
         let current = u32::from(live.execution().is_some());
@@ -287,16 +290,17 @@ fn runs_add_up(rows: &Rows, found: &mut Vec<Violation>) {
         let wanted = i64::from(current);
         if left(executions, retries + reclaims, &live.attempts, wanted) != wanted {
             let text = format!(
-                "{executions} executions are not {retries} retries, {reclaims} reclaims and {current} current"
+                "{executions} executions do not match {retries} retries, {reclaims} reclaims \
+                 and {current} current"
             );
             found.push(Violation::Run(*run, text));
         }
         if live.stop.is_some() && current == 0 {
-            found.push(Violation::Run(*run, "it is stopped and waits for another attempt".into()));
+            found.push(Violation::Run(*run, "it was asked to stop but is waiting for another attempt".into()));
         }
         let ended = usize::try_from(live.executions - current.min(live.executions)).unwrap_or(usize::MAX);
         if live.attempts.len() != ended.min(ATTEMPTS_KEPT) {
-            found.push(Violation::Run(*run, format!("{} attempts of {ended} are kept", live.attempts.len())));
+            found.push(Violation::Run(*run, format!("{} of {ended} attempts are retained", live.attempts.len())));
         }
     }
     for (run, row) in &rows.ledger {
@@ -312,7 +316,7 @@ fn executing_runs_are_on_a_known_session(rows: &Rows, found: &mut Vec<Violation>
         let LiveState::Executing { execution, session, tracker, .. } = &live.state else { continue };
         let row = rows.trackers.get(&(live.node_group.clone(), tracker.clone()));
         if !row.is_some_and(|row| row.is_online() && row.session == *session) {
-            let text = format!("execution {execution} is on {tracker}, which has no live session {session}");
+            let text = format!("execution {execution} is on {tracker}, which has no online session {session}");
             found.push(Violation::Run(*run, text));
         }
     }
@@ -325,17 +329,18 @@ fn executing_runs_are_on_a_known_session(rows: &Rows, found: &mut Vec<Violation>
     }
 }
 
-/// A job lives, or a finished run or its own end keeps it; nothing is kept for ever by accident.
+/// Every job is active or is reachable by retention, through a finished run or its own end marker. No job is
+/// retained forever by accident.
 fn jobs_are_alive_or_remembered(rows: &Rows, found: &mut Vec<Violation>) {
     let mut remembered: BTreeSet<JobId> = rows.ledger.keys().map(|run| run.job).collect();
     remembered.extend(rows.finished.iter().map(|(_, _, run)| run.job));
     for job in rows.jobs.keys() {
         if !rows.is_alive(*job) && !remembered.contains(job) {
-            found.push(Violation::Job(*job, "it has ended and nothing will ever forget it".into()));
+            found.push(Violation::Job(*job, "it has finished, but retention will never purge it".into()));
         }
     }
     for job in rows.periodic.keys().filter(|job| !rows.jobs.contains_key(job)) {
-        found.push(Violation::Job(*job, "it has a rhythm and no row".into()));
+        found.push(Violation::Job(*job, "it has a periodic row but no job row".into()));
     }
 }
 
@@ -346,9 +351,9 @@ fn task_keys_point_at_jobs_and_back(rows: &Rows, found: &mut Vec<Violation>) {
             found.push(Violation::TaskKey(group.clone(), task.clone(), text));
         };
         match rows.jobs.get(id) {
-            None => wrong("has it and is unknown"),
+            None => wrong("holds the task key but does not exist"),
             Some(job) if (&job.spec.node_group, &job.spec.task_id) != (group, task) => {
-                wrong("has it and another name");
+                wrong("holds the task key but has a different node group or task id");
             }
             Some(_) => {}
         }
@@ -356,7 +361,7 @@ fn task_keys_point_at_jobs_and_back(rows: &Rows, found: &mut Vec<Violation>) {
     for (id, job) in rows.jobs.iter().filter(|(id, _)| rows.is_alive(**id)) {
         let key = rows.task_keys.get(&(job.spec.node_group.clone(), job.spec.task_id.clone()));
         if key != Some(id) {
-            found.push(Violation::Job(*id, "it lives and does not hold its task key".into()));
+            found.push(Violation::Job(*id, "it is active but does not hold its task key".into()));
         }
     }
 }
@@ -368,27 +373,27 @@ fn periodic_rows_count_their_runs(rows: &Rows, found: &mut Vec<Violation>) {
         let Some(periodic) = rows.periodic.get(id) else {
             let newest = rows.jobs[id].next_number.checked_sub(1);
             if rows.live_of(*id).any(|(run, _)| Some(run.number) != newest) {
-                found.push(Violation::Job(*id, "a run that is not its newest lives without a rhythm".into()));
+                found.push(Violation::Job(*id, "it has no periodic row, but an older run is active".into()));
             }
             if counted > 0 || all > 1 {
-                let text = format!("{all} runs live without a rhythm, {counted} think that it counts them");
+                let text = format!("it has no periodic row, but {all} active runs, {counted} of them periodic");
                 found.push(Violation::Job(*id, text));
             }
             continue;
         };
         if (counted, all) != (periodic.live as usize, periodic.live as usize) {
-            let text = format!("its rhythm counts {} live runs of {counted} of {all}", periodic.live);
+            let text = format!("its periodic row counts {} active runs, but it has {all}, {counted} of them periodic", periodic.live);
             found.push(Violation::Job(*id, text));
         }
         if periodic.live == 0 && periodic.is_exhausted() {
-            found.push(Violation::Job(*id, "nothing of it will come and it has not ended".into()));
+            found.push(Violation::Job(*id, "it has no occurrences left but has not finished".into()));
         }
         let job = rows.jobs.get(id);
         if job.is_some_and(|job| job.schedule_revision != periodic.revision) {
-            found.push(Violation::Job(*id, "its rhythm follows another schedule than its newest".into()));
+            found.push(Violation::Job(*id, "its periodic row follows an outdated schedule".into()));
         }
         if job.is_some_and(|job| job.spec.node_group != periodic.node_group) {
-            found.push(Violation::Job(*id, "its rhythm is of another node group".into()));
+            found.push(Violation::Job(*id, "its periodic row has a different node group".into()));
         }
         rhythm_is_in_order(*id, periodic, found);
     }
@@ -402,11 +407,11 @@ fn rhythm_is_in_order(id: JobId, row: &PeriodicRow, found: &mut Vec<Violation>) 
             match () {
                 () if instants.windows(2).any(|pair| pair[0] >= pair[1]) => "its look-ahead is out of order",
                 () if ahead.len() > PLAN_AHEAD_MAX => "its look-ahead is too long",
-                () if *ended && *stalled => "it waits for a plan that will not come",
+                () if *ended && *stalled => "its plan is stalled although the schedule has ended",
                 () => return,
             }
         }
-        Rhythm::Grid { next, .. } if *next < row.settled => "its next instant is settled",
+        Rhythm::Grid { next, .. } if *next < row.settled => "its next occurrence is already settled",
         Rhythm::Grid { .. } | Rhythm::Stopped { .. } => return,
     };
     found.push(Violation::Job(id, problem.into()));
@@ -418,11 +423,11 @@ fn bodies_are_used(rows: &Rows, found: &mut Vec<Violation>) {
         let newest = rows.jobs.get(&run.job).map_or(0, |job| job.revision);
         let is_newest = live.revision == newest;
         if live.revision > newest || live.superseded && is_newest {
-            let text = format!("it runs revision {} of {newest}", live.revision);
+            let text = format!("it runs revision {}, but the newest is {newest}", live.revision);
             found.push(Violation::Run(*run, text));
         }
         if !is_newest && live.execution().is_none() {
-            found.push(Violation::Run(*run, "it waits for an attempt with an old revision".into()));
+            found.push(Violation::Run(*run, "it is waiting for an attempt but has an old revision".into()));
         }
         if !is_newest {
             *users.entry((run.job, live.revision)).or_default() += 1;
@@ -430,34 +435,35 @@ fn bodies_are_used(rows: &Rows, found: &mut Vec<Violation>) {
     }
     let kept: BTreeMap<_, _> = rows.bodies.iter().map(|(of, body)| (*of, body.users)).collect();
     for of in users.keys().chain(kept.keys()).filter(|of| users.get(of) != kept.get(of)) {
-        let text = format!("revision {} has {:?} users, not {:?}", of.1, users.get(of), kept.get(of));
+        let text = format!("revision {} is used by {:?} runs, but its row counts {:?}", of.1, users.get(of), kept.get(of));
         found.push(Violation::Job(of.0, text));
     }
 }
 
-/// Of a suspended job nothing waits, is ready or ripens, but for what was asked for by hand since.
+/// A suspended job has no waiting or ready runs and no planned occurrences, except for runs requested
+/// manually since the suspension.
 fn what_is_suspended_rests(rows: &Rows, found: &mut Vec<Violation>) {
     for (id, job) in &rows.jobs {
         let suspended = job.suspended.is_some();
         if suspended && !rows.is_alive(*id) {
-            found.push(Violation::Job(*id, "it has ended and is suspended".into()));
+            found.push(Violation::Job(*id, "it has finished but is suspended".into()));
         }
         if let Some(row) = rows.periodic.get(id) {
             if row.suspended != suspended {
-                found.push(Violation::Job(*id, "its rhythm does not know whether it is suspended".into()));
+                found.push(Violation::Job(*id, "its periodic row and its job row disagree about the suspension".into()));
             }
             let planned = matches!(&row.rhythm, Rhythm::Planned { ahead, .. } if !ahead.is_empty());
             if planned && (suspended || row.resumed.is_some()) {
-                found.push(Violation::Job(*id, "it was suspended and has planned instants".into()));
+                found.push(Violation::Job(*id, "it was suspended but has planned occurrences".into()));
             }
         }
         for (run, live) in rows.live_of(*id) {
             let rests = matches!(live.state, LiveState::Suspended { .. });
             if rests && (!suspended || live.periodic || live.despite_suspend) {
-                found.push(Violation::Run(*run, "it is held without a reason".into()));
+                found.push(Violation::Run(*run, "it is suspended without a reason".into()));
             }
             if suspended && !rests && live.execution().is_none() && !live.despite_suspend {
-                found.push(Violation::Run(*run, "its job is suspended and it may be dispatched".into()));
+                found.push(Violation::Run(*run, "its job is suspended, but it can be dispatched".into()));
             }
         }
     }
@@ -466,22 +472,22 @@ fn what_is_suspended_rests(rows: &Rows, found: &mut Vec<Violation>) {
 fn what_is_deleted_is_unknown(rows: &Rows, found: &mut Vec<Violation>) {
     for job in rows.deleted.keys() {
         if rows.jobs.contains_key(job) || rows.is_alive(*job) {
-            found.push(Violation::Job(*job, "it was deleted and is still there".into()));
+            found.push(Violation::Job(*job, "it was deleted but still exists".into()));
         }
     }
 }
 
-/// What one run or skipped range settled.
+/// The occurrences that one run or skipped range covers.
 struct Settled {
     number: u64,
-    /// The revision whose schedule it is of.
+    /// The revision whose schedule produced them.
     revision: u32,
     first: Timestamp,
     last: Timestamp,
     count: u64,
 }
 
-/// The instants of a job in the order of its run numbers; runs by hand are no instants.
+/// Returns the occurrences of a job in the order of its run numbers. Manual runs are not occurrences.
 fn settled_of(rows: &Rows, job: JobId) -> Vec<Settled> {
     let live = rows.live_of(job).filter(|(_, live)| !live.by_hand).map(|(run, live)| Settled {
         number: run.number,
@@ -502,14 +508,15 @@ fn settled_of(rows: &Rows, job: JobId) -> Vec<Settled> {
     settled
 }
 
-/// No instant has two fates, none is settled before an earlier one, and a repeat job's grid has no hole.
+/// No occurrence has two final states, none is settled before an earlier one, and a repeat schedule has no
+/// gaps.
 fn instants_are_settled_once_and_in_order(rows: &Rows, found: &mut Vec<Violation>) {
     for (id, job) in &rows.jobs {
         let settled = settled_of(rows, *id);
         for pair in settled.windows(2) {
             let [a, b] = pair else { continue };
             if (a.revision, a.last) >= (b.revision, b.first) {
-                let text = format!("instant {} of run {} was settled before", b.first, b.number);
+                let text = format!("occurrence {} of run {} was already settled", b.first, b.number);
                 found.push(Violation::Job(*id, text));
             }
         }
@@ -518,14 +525,15 @@ fn instants_are_settled_once_and_in_order(rows: &Rows, found: &mut Vec<Violation
             && are_by_hand(rows, *id, last.number + 1..row.next_number)
             && last.last != row.settled
         {
-            let text = format!("it is settled up to {}, its last fate is at {}", row.settled, last.last);
+            let text = format!("it is settled up to {}, but its last occurrence is at {}", row.settled, last.last);
             found.push(Violation::Job(*id, text));
         }
         grid_has_no_hole(*id, job, &settled, rows, found);
     }
 }
 
-/// Whether the instants on both sides of these numbers are neighbours: none between them was forgotten.
+/// Whether all of these run numbers are manual runs. If so, the occurrences on either side are adjacent, with
+/// none purged between them.
 fn are_by_hand(rows: &Rows, job: JobId, mut numbers: std::ops::Range<u64>) -> bool {
     numbers.all(|number| {
         let run = RunId { job, number };
@@ -541,7 +549,7 @@ fn grid_has_no_hole(id: JobId, job: &JobRow, settled: &[Settled], rows: &Rows, f
         let steps = one.last.since(one.first).get() / repeat.interval.get().max(1);
         if steps + 1 != one.count {
             let text =
-                format!("the range of run {} has {} instants, not {}", one.number, steps + 1, one.count);
+                format!("the range of run {} has {} occurrences, not {}", one.number, steps + 1, one.count);
             found.push(Violation::Job(id, text));
         }
     }
@@ -551,7 +559,7 @@ fn grid_has_no_hole(id: JobId, job: &JobRow, settled: &[Settled], rows: &Rows, f
         if adjacent && a.last + repeat.interval != b.first {
             found.push(Violation::Job(
                 id,
-                format!("between {} and {} an instant has no fate", a.last, b.first),
+                format!("an occurrence between {} and {} has no final state", a.last, b.first),
             ));
         }
     }
@@ -560,12 +568,12 @@ fn grid_has_no_hole(id: JobId, job: &JobRow, settled: &[Settled], rows: &Rows, f
         && let Rhythm::Grid { next, .. } = &row.rhythm
         && last.last + repeat.interval != *next
     {
-        found.push(Violation::Job(id, format!("after {} comes {next}, off its grid", last.last)));
+        found.push(Violation::Job(id, format!("the occurrence after {} is {next}, which does not match the interval", last.last)));
     }
 }
 
-/// One entry for each ledger row, in the group in which its run ended; a run with the greatest number stands for the end
-/// of the job itself.
+/// The index of finished runs has one entry per history row, in the node group in which the run finished. An
+/// entry with the maximum run number stands for the end of the job itself.
 fn the_finished_index_mirrors_the_ledger(rows: &Rows, found: &mut Vec<Violation>) {
     let mut kept = BTreeMap::<NodeGroup, u64>::new();
     let mut expected = BTreeSet::new();
@@ -584,11 +592,11 @@ fn the_finished_index_mirrors_the_ledger(rows: &Rows, found: &mut Vec<Violation>
     for (group, at, end) in rows.finished.iter().filter(|(_, _, run)| run.is_whole()) {
         let marked = rows.jobs.get(&end.job).and_then(|job| job.end_marked.as_ref());
         if marked != Some(&(group.clone(), *at)) {
-            found.push(Violation::Job(end.job, format!("it does not know of its end at {at}")));
+            found.push(Violation::Job(end.job, format!("its job row lacks the end marker at {at}")));
         }
     }
     for (_, run) in expected.symmetric_difference(&actual) {
-        found.push(Violation::Run(*run, "the index of finished runs and the ledger differ".into()));
+        found.push(Violation::Run(*run, "the index of finished runs and the run history differ".into()));
     }
     for (group, row) in &rows.groups {
         let is = kept.get(group).copied().unwrap_or_default();
@@ -613,7 +621,7 @@ fn protected_runs_are_dead(rows: &Rows, found: &mut Vec<Violation>) {
 fn queued_retries_follow_a_live_run(rows: &Rows, found: &mut Vec<Violation>) {
     for (run, _) in rows.live.iter().filter(|(_, live)| live.is_queued()) {
         if rows.live_of(run.job).next().is_some_and(|(first, _)| first == run) {
-            found.push(Violation::Run(*run, "it is queued, but no earlier run of its job is live".into()));
+            found.push(Violation::Run(*run, "it is queued, but no earlier run of its job is active".into()));
         }
     }
 }
@@ -627,22 +635,22 @@ fn the_job_log_is_about_what_is_known(rows: &Rows, found: &mut Vec<Violation>) {
         match rows.jobs.contains_key(&job) || rows.deleted.contains_key(&job) {
             true if lines <= JOB_LINES_MAX => {}
             true => found.push(Violation::Job(job, format!("its log has {lines} lines about itself"))),
-            false => found.push(Violation::Job(job, format!("it is unknown and has {lines} log lines"))),
+            false => found.push(Violation::Job(job, format!("it does not exist but has {lines} log lines"))),
         }
     }
     for (run, position) in of_runs.into_iter().filter(|(run, _)| !rows.is_known(*run)) {
-        found.push(Violation::Run(run, format!("it is unknown and has the log line {position}")));
+        found.push(Violation::Run(run, format!("it does not exist but has the log line {position}")));
     }
 }
 
-/// The audit has no gap. Every written line is found by its age, what they take and how many events there are is known, and each node comes
-/// and goes by turns.
+/// The audit log has no gaps. Every stored job log line has a retention record. The counters of job log bytes
+/// and node events are correct. The events of each node alternate between connected and disconnected.
 fn histories_add_up(tables: &Tables, rows: &Rows, found: &mut Vec<Violation>) {
     for (run, position) in rows.job_log.keys() {
         let at_most = rows.log_ages.range(..=(*position, *run)).rev();
         let age = at_most.into_iter().find(|((_, of), _)| of == run);
         if age.is_none_or(|(_, age)| age.last < *position) {
-            found.push(Violation::Run(*run, format!("its log line {position} has no age")));
+            found.push(Violation::Run(*run, format!("its log line {position} has no retention record")));
         }
     }
     let bytes: u64 = rows.job_log.values().sum();
@@ -672,10 +680,10 @@ fn histories_add_up(tables: &Tables, rows: &Rows, found: &mut Vec<Violation>) {
 fn answers_lie_in_their_window(rows: &Rows, found: &mut Vec<Violation>) {
     for (client, sequence) in &rows.answers {
         let problem = match rows.clients.get(client) {
-            None => "has answers and is unknown".into(),
-            Some(row) if *sequence > row.high => format!("answered {sequence} and saw only {}", row.high),
+            None => "has stored replies but does not exist".into(),
+            Some(row) if *sequence > row.high => format!("has a reply for sequence {sequence}, but its highest sequence is {}", row.high),
             Some(row) if row.high - sequence >= CLIENT_WINDOW => {
-                format!("remembers {sequence}, far below {}", row.high)
+                format!("has a reply for sequence {sequence}, outside the window that ends at {}", row.high)
             }
             Some(_) => continue,
         };
@@ -689,20 +697,21 @@ fn request_ages_mirror_requests(rows: &Rows, found: &mut Vec<Violation>) {
     }
 }
 
-/// Each run says whom its own revision of the job names.
+/// Each active run has the feedback group of its own job revision.
 fn live_runs_know_who_wants_feedback(rows: &Rows, found: &mut Vec<Violation>) {
     for (run, live) in &rows.live {
         let newest = rows.jobs.get(&run.job).filter(|job| job.revision == live.revision).map(|job| &job.spec);
         let old = rows.bodies.get(&(run.job, live.revision)).map(|body| &body.spec);
         let wanted = newest.or(old).and_then(|spec| spec.feedback_group());
         if live.feedback_to.as_ref() != wanted {
-            let text = format!("its end goes to {:?}, its job names {wanted:?}", live.feedback_to);
+            let text = format!("its feedback goes to {:?}, but its job specifies {wanted:?}", live.feedback_to);
             found.push(Violation::Run(*run, text));
         }
     }
 }
 
-/// Feedback is about what has ended, agrees with the ledger as long as that is kept, and nothing of it vanishes uncounted.
+/// Feedback exists only for finished runs and matches the run history while that is retained. The counters
+/// account for every item.
 fn feedback_is_of_ended_runs_and_adds_up(rows: &Rows, found: &mut Vec<Violation>) {
     let mut kept = BTreeMap::<&NodeGroup, (u64, u64)>::new();
     for ((group, run), row) in &rows.feedback {
@@ -716,7 +725,7 @@ fn feedback_is_of_ended_runs_and_adds_up(rows: &Rows, found: &mut Vec<Violation>
             same_end && (&ledger.result, &ledger.error) == (&row.result, &row.error)
         });
         if rows.live.contains_key(run) || !agrees {
-            found.push(Violation::Feedback(group.clone(), format!("run {run} has another fate, or none")));
+            found.push(Violation::Feedback(group.clone(), format!("run {run} is active or differs from its history row")));
         }
     }
     let groups: BTreeSet<&NodeGroup> = kept.keys().copied().chain(rows.feedback_groups.keys()).collect();
@@ -725,7 +734,8 @@ fn feedback_is_of_ended_runs_and_adds_up(rows: &Rows, found: &mut Vec<Violation>
         let gone = counts.heard + counts.dropped + counts.expired + counts.discarded;
         let is = kept.get(group).copied().unwrap_or_default();
         if (counts.pending, counts.dead) != is || counts.made != counts.pending + counts.dead + gone {
-            found.push(Violation::Feedback(group.clone(), format!("{counts:?} is not {is:?} of it")));
+            found.push(Violation::Feedback(group.clone(), format!("the counters {counts:?} do not add up or differ from the stored (pending, dead) \
+             items {is:?}")));
         }
     }
 }
@@ -737,7 +747,7 @@ fn alarms_are_few_and_in_order(rows: &Rows, found: &mut Vec<Violation>) {
         let problem = match () {
             () if row.seen < row.raised => "it was seen before it was raised",
             () if row.recovered.is_some_and(|at| at < row.raised) => "it recovered before it was raised",
-            () if row.told.len() > ALARM_TARGETS_MAX => "too many targets were told",
+            () if row.told.len() > ALARM_TARGETS_MAX => "it records too many notified targets",
             () if subjects[rule] > ALARM_SUBJECTS_MAX => "its rule has too many subjects",
             _ => continue,
         };
@@ -778,7 +788,7 @@ fn indexes_mirror_rows(tables: &Tables, rows: &Rows, found: &mut Vec<Violation>)
     };
     let is_counted = |(group, _, _): &(NodeGroup, Timestamp, RunId)| rows.groups.contains_key(group);
     if !(rows.groups.iter().all(mirrors) && rows.ended().all(is_counted)) {
-        found.push(Violation::IndexDiffers("kept runs"));
+        found.push(Violation::IndexDiffers("retained runs"));
     }
 }
 
@@ -803,7 +813,8 @@ fn ids_are_unique_and_past(tables: &Tables, rows: &Rows, found: &mut Vec<Violati
     found.extend(future.map(|newest| Violation::IdFromTheFuture(*newest, last)));
 }
 
-/// Runs are forgotten and counters are not, so a counter may be above what is left, never below.
+/// Runs are purged but counters are not reset, so a counter may exceed the total of the remaining runs but
+/// must never be below it.
 fn counters_hold_what_the_runs_show(rows: &Rows, found: &mut Vec<Violation>) {
     let mut shown = BTreeMap::<NodeGroup, GroupRow>::new();
     for (group, _, run) in rows.ended() {

@@ -1,15 +1,16 @@
-//! Ranges of keys whose rows went all together. To forget a thousand jobs that lie side by side is one such change, however many
-//! rows they had.
+//! Range deletions (range tombstones). Purging a thousand adjacent jobs takes one range deletion per table,
+//! however many rows the jobs had.
 
 use std::collections::BTreeMap;
 
 use super::key::Key;
 
-/// Each from its first key up to but without the last one, both of the same table. None touches another.
+/// A set of half-open key ranges. Both ends of a range are in the same table, and ranges neither overlap nor
+/// touch.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cleared {
     ranges: BTreeMap<Key, Key>,
-    /// The tables that they are in, a bit each: most looks are into others.
+    /// A bitmap of the tables that have ranges. Most lookups are in other tables and return early.
     tables: u128,
 }
 
@@ -26,7 +27,7 @@ impl Cleared {
         self.ranges.into_iter()
     }
 
-    /// What it touches becomes one with it.
+    /// Adds a range and merges it with the ranges that it overlaps or touches.
     pub(super) fn add(&mut self, mut from: Key, mut to: Key) {
         self.tables |= bit(from.tag());
         while let Some((start, end)) = self.ranges.range(..=&to).next_back()
@@ -40,7 +41,7 @@ impl Cleared {
         self.ranges.insert(from, to);
     }
 
-    /// Those that have a key from `from` up to but without `to`, from the last one back.
+    /// Returns the ranges that overlap `from..to`, in reverse order.
     pub(super) fn touching<'a>(
         &'a self,
         from: &'a Key,
@@ -53,7 +54,7 @@ impl Cleared {
         self.range_of(key).is_some()
     }
 
-    /// The range that a key is in.
+    /// Returns the range that contains the key.
     pub(super) fn range_of(&self, key: &Key) -> Option<(&Key, &Key)> {
         if self.tables & bit(key.tag()) == 0 {
             return None;
@@ -62,7 +63,7 @@ impl Cleared {
     }
 }
 
-/// A table among others: they have small numbers.
+/// Returns the bit of a table in a bitmap of tables. Tags are small enough to fit.
 pub(super) fn bit(table: u8) -> u128 {
     1 << table
 }
@@ -91,7 +92,7 @@ mod tests {
             }
             for id in 0..70 {
                 prop_assert_eq!(cleared.has(&job(id)), gone.contains(&id), "{}", id);
-                prop_assert!(!cleared.has(&Key::Periodic(JobId::from_u64(id))), "of another table");
+                prop_assert!(!cleared.has(&Key::Periodic(JobId::from_u64(id))), "a key of another table is not deleted");
             }
             for from in (0..70).step_by(7) {
                 let (start, end) = (job(from), job(from + 5));

@@ -1,7 +1,7 @@
-//! What the log carries. A command says what somebody asked for; `apply` says what became of it.
+//! The commands in the replicated log. A command describes a request; `apply` decides its result.
 //!
-//! The order of variants and fields is part of the stored format: see `codec`. A command is bounded by the limits of
-//! `limits`, which the edges check.
+//! The order of variants and fields is part of the stored format (see `codec`). The constants in `limits`
+//! bound the size of a command, and the API checks them before the command enters the log.
 
 use std::sync::Arc;
 
@@ -20,13 +20,14 @@ use crate::domain::{
     JobPatch, JobSpec, Kind, Millis, NodeGroup, Outcome, RequestId, RunId, SessionId, TaskId, Timestamp,
 };
 
-/// One entry of the log: the leader's confirmed time and the commands that share its fsync.
+/// One log entry: the cluster time that the leader confirmed, and a batch of commands that share one fsync.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
     pub at: Timestamp,
     pub commands: Vec<Command>,
 }
 
+/// A change to the replicated state. `command_table` lists the properties of each command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     ClientOpen(ClientOpen),
@@ -75,28 +76,28 @@ pub enum Command {
     Dismiss(Dismiss),
 }
 
-/// How a mutating request is recognised when it comes again.
+/// The idempotency key by which a retry of a mutating request is recognised.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestKey {
-    /// Not at all: a resend is a new request.
+    /// No key: a resent request counts as a new request.
     None,
-    /// By client session and sequence number.
+    /// A client session and a sequence number.
     Session { client: ClientId, sequence: u64, asks: Fingerprint },
-    /// By an id that the caller chose, within the request window.
+    /// An id that the caller chose. It is recognised within the request window.
     Id { id: RequestId, asks: Fingerprint },
 }
 
-/// What a request asks for, as a hash of what its caller sent: a retry asks for the same.
+/// A hash of a request's content. A retry has the same fingerprint as the original request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fingerprint(u64);
 
 impl Fingerprint {
-    /// Of a call's name and what it was sent with, but for the key.
+    /// Hashes the name of a call and its encoded request without the idempotency key.
     pub fn of(call: &str, sent: &[u8]) -> Fingerprint {
         Fingerprint(xxh3_64_with_seed(sent, xxh3_64(call.as_bytes())))
     }
 
-    /// For its way to another JobTracker.
+    /// Returns the raw hash, so that it can be forwarded to another JobTracker.
     pub fn to_u64(self) -> u64 {
         self.0
     }
@@ -106,57 +107,59 @@ impl Fingerprint {
     }
 }
 
-/// Which job: by id, or by LTS's key.
+/// Identifies a job by its id, or by node group and task id as LTS does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobRef {
     Id(JobId),
     Key(NodeGroup, TaskId),
 }
 
-/// A JobClient process starts a session.
+/// Opens a session for a JobClient process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientOpen {
     pub identity: Identity,
 }
 
-/// New jobs; each gets an answer of its own.
+/// Submits new jobs. Each job gets its own result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submit {
     pub request: RequestKey,
     /// At most [`super::limits::SUBMIT_JOBS_MAX`].
     pub jobs: Vec<Arc<JobSpec>>,
-    /// Places in the request, in order, of what was refused before it came here; `jobs` are the others in theirs. It is
-    /// remembered, since a cron that would be refused today may have been accepted when the request first came.
+    /// The positions in the request, in ascending order, of the jobs that failed validation before the
+    /// command was proposed. `jobs` holds the other jobs in request order. The positions are recorded because
+    /// a cron expression that is rejected now may have been accepted when the request was first sent.
     pub refused: Vec<u32>,
 }
 
+/// Cancels a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cancel {
     pub request: RequestKey,
     pub job: JobRef,
-    /// For the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
+    /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
 }
 
-/// Stops the execution of a run; there is no further attempt.
+/// Stops the current execution of a run. The run gets no further attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Terminate {
     pub request: RequestKey,
     pub run: RunId,
-    /// For the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
+    /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
 }
 
-/// Runs a finished run again, by hand.
+/// Manually retries a finished run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retry {
     pub request: RequestKey,
     pub of: RetryOf,
-    /// For the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
+    /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
 }
 
-/// Which run is to run again.
+/// Selects the run to retry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RetryOf {
     Run(RunId),
@@ -171,7 +174,7 @@ pub enum RetryOf {
 pub struct Dismiss {
     pub request: RequestKey,
     pub run: RunRef,
-    /// For the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
+    /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
 }
 
@@ -183,32 +186,33 @@ pub enum RunRef {
     LastDead(JobRef),
 }
 
-/// An act on one job: Suspend, Resume, Trigger or Delete.
+/// The arguments of an operation on one job: Suspend, Resume, Trigger or Delete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OnJob {
     pub request: RequestKey,
     pub job: JobRef,
-    /// Refused unless the job has this revision; 0 is any.
+    /// The command is rejected unless the job has this revision. 0 matches any revision.
     pub expected_revision: u32,
-    /// For the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
+    /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
 }
 
-/// Changes some of what was submitted, for all that was not dispatched yet.
+/// Changes fields of a job's specification. The change applies to all runs that have not been dispatched yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Update {
     pub request: RequestKey,
     pub job: JobRef,
-    /// The revision that its caller saw; 0 takes any.
+    /// The revision that the caller last saw. 0 matches any revision.
     pub expected_revision: u32,
-    /// None if it was refused before it came here: then only the first answer is wanted, since a cron that would be
-    /// refused today may have been accepted when the request first came.
+    /// `None` if the patch failed validation before the command was proposed. The command then only looks up
+    /// the stored reply, because a cron expression that is rejected now may have been accepted when the
+    /// request was first sent.
     pub patch: Option<Box<JobPatch>>,
-    /// In the asker's words, for the job log.
+    /// The caller's reason, written to the job log.
     pub reason: String,
 }
 
-/// Nothing of the node group is dispatched until it is resumed.
+/// Pauses a node group: none of its runs is dispatched until it is resumed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PauseQueue {
     pub node_group: NodeGroup,
@@ -221,14 +225,14 @@ pub struct ResumeQueue {
     pub node_group: NodeGroup,
 }
 
-/// The TaskTracker gets nothing new until it is undrained, however often it starts.
+/// Drains a TaskTracker: it gets no new runs until it is undrained, even if it restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drain {
     pub node_group: NodeGroup,
     pub identity: Identity,
     pub by: String,
     pub reason: String,
-    /// Its process shall also end.
+    /// Whether the TaskTracker's process should also exit.
     pub leave: bool,
 }
 
@@ -238,79 +242,83 @@ pub struct Undrain {
     pub identity: Identity,
 }
 
-/// How many executions the TaskTracker runs at a time.
+/// Overrides the concurrency of a TaskTracker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetSlots {
     pub node_group: NodeGroup,
     pub identity: Identity,
-    /// 1 to [`super::limits::CAPACITY_MAX`]; none leaves it to the TaskTracker again.
+    /// From 1 to [`super::limits::CAPACITY_MAX`]. `None` removes the override.
     pub slots: Option<u32>,
 }
 
-/// A TaskTracker said hello to a leader that does not know its session.
+/// Registers a TaskTracker that connected to a leader that does not know its session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrackerOnline {
     pub node_group: NodeGroup,
     pub identity: Identity,
-    /// Drawn once per process start: the same start keeps its session.
+    /// A random incarnation id, generated once per process start. The same incarnation keeps its session.
     pub start: u64,
-    /// Slots, 1 to [`super::limits::CAPACITY_MAX`].
+    /// The TaskTracker's concurrency, from 1 to [`super::limits::CAPACITY_MAX`].
     pub capacity: u32,
-    /// The kinds that it takes; empty takes all.
+    /// The job kinds that the TaskTracker accepts. An empty list accepts all kinds.
     pub kinds: Vec<Kind>,
-    /// Executions that it runs or whose results it still owes; all others of its earlier session are reclaimed.
+    /// The executions that the TaskTracker is running or whose results are unacknowledged. All other
+    /// executions of its previous session are reclaimed.
     pub holds: Vec<ExecutionId>,
 }
 
 /// Why a TaskTracker is offline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OfflineReason {
-    /// It was silent for longer than `reclaim_after`.
+    /// The TaskTracker sent nothing for longer than `reclaim_after`.
     Silent,
-    /// It drained and left.
+    /// The TaskTracker drained and disconnected.
     Left,
-    /// A new start of the same identity took its place.
+    /// A new process with the same identity replaced it.
     Replaced,
 }
 
-/// The session ends; its executions are reclaimed.
+/// Ends a TaskTracker's session and reclaims its executions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrackerOffline {
     pub session: SessionId,
     pub reason: OfflineReason,
 }
 
-/// Starts up to `want` ready runs on a session, as many as it has free slots.
+/// Starts up to `runs_max` ready runs on a session, limited by the session's free slots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dispatch {
     pub session: SessionId,
     pub want: u32,
 }
 
-/// A [`Dispatch`] in a node group that has suspects: runs that lost their TaskTracker twice and may be what kills it.
+/// A [`Dispatch`] in a node group that has suspected poison jobs: runs that lost their TaskTracker twice and
+/// may be the cause of those crashes.
 ///
-/// It starts nothing on a session that executes a suspect.
+/// It starts nothing on a session that is executing a suspected poison job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DispatchOnly {
     pub dispatch: Dispatch,
     pub only: RunClass,
 }
 
+/// Distinguishes ordinary runs from suspected poison jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunClass {
     Ordinary,
     Suspect,
 }
 
-/// Executions that the TaskTracker gives back: to ready, no retry and no reclaim counted.
+/// Executions that a TaskTracker returns. Their runs become ready again, and no retry or reclaim is counted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Return {
     pub executions: Vec<ExecutionId>,
-    /// Whether user code has run: then each was an attempt. Else they were pushes that it could not take.
+    /// Whether user code had started. If so, each execution counts as an attempt. Otherwise the TaskTracker
+    /// could not accept the executions when they were pushed.
     pub began: bool,
 }
 
-/// Results of executions.
+/// Reports the outcomes of executions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Complete {
     pub results: Vec<Completion>,
@@ -319,63 +327,64 @@ pub struct Complete {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Completion {
     pub execution: ExecutionId,
-    /// Where to write down a stale completion.
+    /// The run in whose job log a stale completion is recorded.
     pub run: RunId,
     pub outcome: Outcome,
-    /// It was sent before, and whether that arrived is not known to its sender.
+    /// Whether the completion was sent before without the sender knowing that it arrived.
     pub resent: bool,
 }
 
-/// Why an execution is taken back.
+/// Why an execution is reclaimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReclaimReason {
-    /// Its TaskTracker was silent for longer than `reclaim_after`.
+    /// The TaskTracker sent nothing for longer than `reclaim_after`.
     TrackerSilent,
-    /// Its TaskTracker left without a result.
+    /// The TaskTracker disconnected without reporting a result.
     TrackerLeft,
-    /// Its TaskTracker's process started anew and does not know it.
+    /// The TaskTracker's process restarted and does not know the execution.
     TrackerRestarted,
-    /// Its TaskTracker, asked, does not know it.
+    /// The TaskTracker was asked about the execution and does not know it.
     Unknown,
-    /// It did not stop in time after its run timeout.
+    /// The execution did not stop in time after its run timeout.
     TimedOut,
 }
 
-/// Takes executions back: ready again, or dead after too many.
+/// Reclaims executions. Each run becomes ready again, or dead if it was reclaimed too often.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reclaim {
     pub executions: Vec<ExecutionId>,
     pub reason: ReclaimReason,
 }
 
-/// Instants that the leader's calendar computed, for jobs that need them.
+/// Adds the scheduled times that the leader's calendar computed for cron jobs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// At most [`super::limits::PLAN_JOBS_MAX`].
     pub jobs: Vec<JobPlan>,
 }
 
-/// The next instants of one cron job. Refused unless `revision` and `after` are what the tables say: no gap, no
-/// duplicate, no double plan.
+/// The next scheduled times of one cron job. The plan is rejected unless `revision` and `after` match the
+/// tables, which rules out gaps, duplicates and applying a plan twice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobPlan {
     pub job: JobId,
     pub revision: u32,
-    /// The last instant that is settled or planned.
+    /// The last scheduled time that is already settled or planned.
     pub after: Timestamp,
-    /// When the job was resumed, if it has had no plan since.
+    /// The time at which the job was resumed, if it has not been planned since.
     pub resumed: Option<Timestamp>,
-    /// With `resumed`: the instants after `after` up to and including it, which fell due while the job was suspended.
+    /// Used with `resumed`: the occurrences after `after`, up to and including `resumed`, which became due
+    /// while the job was suspended.
     pub suspended: Option<SkippedRange>,
-    /// Instants that are past and that the misfire policy drops, as one range before `instants`.
+    /// Past occurrences that the misfire policy drops, as one range before `scheduled_times`.
     pub skipped: Option<SkippedRange>,
-    /// Strictly increasing, later than `after` and than the skipped range.
+    /// Strictly increasing, and later than both `after` and the skipped range.
     pub instants: Vec<Timestamp>,
-    /// The expression has no instant after these.
+    /// Whether the cron expression has no further occurrences after these.
     pub ended: bool,
 }
 
-/// `count` instants from `first` to `last`, both included.
+/// A range of `count` occurrences from `first` to `last`, inclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkippedRange {
     pub first: Timestamp,
@@ -383,7 +392,7 @@ pub struct SkippedRange {
     pub count: u64,
 }
 
-/// Lines that user code wrote.
+/// Appends log lines written by user code to the job log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BizLog {
     pub lines: Vec<ExecutionLines>,
@@ -392,21 +401,23 @@ pub struct BizLog {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExecutionLines {
     pub execution: ExecutionId,
-    /// The number of the first line within its execution; lines that are known already are dropped.
+    /// The number of the first line within its execution. Lines that are already stored are ignored.
     pub first: u64,
     pub lines: Vec<BizLogLine>,
 }
 
-/// What is kept of a minute, of whoever it was gathered by: the leader of the node groups, each node of itself.
+/// Records one minute of statistics. The leader collects the samples of node groups, and each node collects
+/// its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stats {
-    /// Of the minute that has ended when the command is applied. At most [`super::stats::SAMPLES_MAX`]; so the others.
+    /// Samples of the last complete minute at the time the command is applied. Each of the three lists has at
+    /// most [`super::stats::SAMPLES_MAX`] entries.
     pub groups: Vec<GroupSample>,
     pub trackers: Vec<TrackerSample>,
     pub jobtrackers: Vec<JobTrackerSample>,
 }
 
-/// A node group, but for its counters, which the tables know.
+/// A sample of a node group. It omits the group's counters, because those are already in the tables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupSample {
     pub node_group: NodeGroup,
@@ -414,14 +425,14 @@ pub struct GroupSample {
     pub ready: u64,
     pub executing: u64,
     pub oldest_ready: Millis,
-    /// Since the last sample; so the others.
+    /// The three histograms cover the time since the previous sample.
     pub wait: Histogram,
     pub run: Histogram,
     pub cron_lateness: Histogram,
 }
 
 impl GroupSample {
-    /// Its queues as they are `now`, and no spans.
+    /// Creates a sample with the queue depths at `now` and empty histograms.
     pub fn of(node_group: NodeGroup, now: Timestamp, depth: &Depth) -> GroupSample {
         GroupSample {
             node_group,
@@ -436,56 +447,59 @@ impl GroupSample {
     }
 }
 
-/// What a TaskTracker tells of a minute, perhaps of one in which nobody heard it.
+/// One minute of a TaskTracker's statistics. It may be an earlier minute, during which the TaskTracker was
+/// disconnected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrackerSample {
-    /// The minute that it is of, by the TaskTracker's clock.
+    /// The sampled minute, according to the TaskTracker's clock.
     pub minute: Timestamp,
     pub node_group: NodeGroup,
     pub identity: Identity,
     pub stats: TrackerStats,
 }
 
-/// How a JobTracker stands.
+/// A sample of a JobTracker's statistics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobTrackerSample {
-    /// Its name.
+    /// The JobTracker's name.
     pub name: Identity,
     pub stats: JobTrackerStats,
 }
 
-/// Other replicated limits.
+/// Replaces the replicated cluster limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetLimits {
     pub limits: Limits,
-    /// Refused if these are not the limits by now: two operators who change different ones both have their way.
+    /// Compare-and-swap: the command is rejected if the current limits differ from these. This prevents lost
+    /// updates when two operators change different limits at once.
     pub instead_of: Option<Box<Limits>>,
 }
 
-/// Switches on what hangs on a feature level: [`super::level`].
+/// Raises the feature level, which enables the features that depend on it. See [`super::level`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaiseLevel {
     pub to: u32,
 }
 
-/// An act without a key of its own, recognised when it comes again: it is done once, and its first answer is the answer.
+/// Adds an idempotency key to a command that has none of its own. The command is applied once, and a retry
+/// gets the original reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Once {
     pub id: RequestId,
     pub asks: Fingerprint,
-    /// One that [`Command::takes_once`].
+    /// A command for which [`Command::is_deduplicated_by_wrapper`] is true.
     pub act: Box<Command>,
 }
 
-/// An act with who wants it.
+/// Adds the caller's identity to a command, for the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct By {
     pub actor: Actor,
-    /// One that [`Command::is_auditable`].
+    /// A command for which [`Command::is_auditable`] is true.
     pub act: Box<Command>,
 }
 
-/// A command on jobs with the scope of its caller. [`By`] wraps it, never the other way round.
+/// Adds the caller's token scope to a job command. [`Audited`] wraps it, never the other way round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Guarded {
     pub guard: Guard,
@@ -504,7 +518,7 @@ impl Command {
     }
 }
 
-/// JobClients of a group have handled these: they are told no more.
+/// Acknowledges feedback that the JobClients of a group have handled, so that it is not delivered again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedbackHeard {
     pub client_group: NodeGroup,
@@ -512,7 +526,7 @@ pub struct FeedbackHeard {
     pub runs: Vec<RunId>,
 }
 
-/// Handlers of a group's JobClients failed: each is told again later, or goes among the dead letters.
+/// Reports failed feedback handlers. Each item is delivered again later or becomes a dead letter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedbackFailed {
     pub client_group: NodeGroup,
@@ -523,57 +537,58 @@ pub struct FeedbackFailed {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedbackFailure {
     pub run: RunId,
-    /// Which try it was, from 1: one that was counted already is not counted again.
+    /// The number of the delivery attempt, starting at 1. An attempt is counted only once.
     pub attempt: u32,
-    /// What went wrong; cut to [`super::limits::HANDLER_ERROR_BYTES_MAX`].
+    /// The handler's error, truncated to [`super::limits::HANDLER_ERROR_BYTES_MAX`].
     pub error: String,
 }
 
-/// An operator wants feedback to be told now, with all its tries again.
+/// Makes feedback deliverable immediately and resets its attempt count, at an operator's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedbackRetry {
     pub client_group: NodeGroup,
     pub which: FeedbackWhich,
 }
 
-/// An operator gives feedback up: nobody will hear it.
+/// Discards feedback without delivering it, at an operator's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedbackDrop {
     pub client_group: NodeGroup,
     pub which: FeedbackWhich,
 }
 
-/// Which feedback of a group an operator means; at most [`super::limits::FEEDBACK_BATCH_MAX`] a command.
+/// Selects feedback of a group. One command affects at most [`super::limits::FEEDBACK_BATCH_MAX`] items.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FeedbackWhich {
     Runs(Vec<RunId>),
     /// All dead letters, the oldest jobs first.
     Dead,
-    /// All that waits to be told, in the order in which it is due.
+    /// All pending feedback, in the order in which it is due.
     Pending,
 }
 
-/// Forgets a node group that has no jobs, kept runs or online TaskTrackers; else it is refused.
+/// Deletes a node group. Rejected if the group has jobs, retained runs or online TaskTrackers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteGroup {
     pub node_group: NodeGroup,
 }
 
-/// `Expire`, with what the leader found of the jobs that go.
+/// Like `Expire`, but includes the jobs to purge, which the leader has looked up in advance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forget {
-    /// The entry after which all this was so.
+    /// The index of the last applied entry when the leader looked up the jobs.
     pub seen: u64,
-    /// How many of its oldest runs each node group forgets, by name; at most [`FORGET_MAX`] in all.
+    /// The number of oldest runs to purge in each node group, sorted by group name. At most [`FORGET_MAX`] in
+    /// total.
     pub runs: Vec<(NodeGroup, u32)>,
-    /// In the order of their ids.
+    /// The jobs to purge, sorted by id.
     pub jobs: Vec<Stretch>,
     /// The task keys that these jobs hold.
     pub tasks: Vec<FreeTasks>,
 }
 
-/// From one id up to but without another there are so many jobs, and all are plain: each ran once, that run goes, and the job log has
-/// nothing of it.
+/// The id range `from..to`, which contains exactly `jobs` jobs. All of them are simple: each ran once, its
+/// run is being purged, and it has no lines in the job log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stretch {
     pub from: JobId,
@@ -581,22 +596,23 @@ pub struct Stretch {
     pub jobs: u32,
 }
 
+/// The task keys of one node group that a [`Purge`] deletes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FreeTasks {
     pub node_group: NodeGroup,
-    /// In their order, each up to but without the second one. No other job holds a key in them.
+    /// Sorted half-open ranges. No other job holds a key within them.
     pub ranges: Vec<(TaskId, TaskId)>,
     pub alone: Vec<TaskId>,
 }
 
 impl Forget {
-    /// Whether a job is in one of the stretches.
+    /// Whether the job is in one of the id ranges.
     pub(super) fn has(&self, job: JobId) -> bool {
         let stretch = self.jobs.get(self.jobs.partition_point(|stretch| stretch.to <= job));
         stretch.is_some_and(|stretch| stretch.from <= job)
     }
 
-    /// Whether it has the shape that is told here.
+    /// Whether the command satisfies the ordering and size rules documented on its fields.
     pub(super) fn is_in_order(&self) -> bool {
         let tasks_ascend = |free: &FreeTasks| {
             free.ranges.iter().all(|(from, to)| from < to)
@@ -610,7 +626,7 @@ impl Forget {
     }
 }
 
-/// Alarms that begin, go on or end, as the leader found.
+/// Raises, refreshes or recovers alarms according to the leader's evaluation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetAlarms {
     /// At most [`super::limits::ALARM_CHANGES_MAX`].
@@ -630,7 +646,7 @@ pub enum AlarmState {
     Recovered,
 }
 
-/// Targets that were told of alarms.
+/// Records that targets were notified of alarms.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlarmsTold {
     /// At most [`super::limits::ALARM_CHANGES_MAX`].
@@ -641,20 +657,20 @@ pub struct AlarmsTold {
 pub struct AlarmTold {
     pub rule: AlarmRule,
     pub subject: AlarmSubject,
-    /// Which time that it was raised.
+    /// Identifies the occasion on which the alarm was raised.
     pub id: AlarmId,
     pub target: AlarmTarget,
     pub news: AlarmNews,
 }
 
-/// Nobody is told of an alarm until some time. It is asked for again without harm.
+/// Suppresses the notifications of an alarm until a given time. The command is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SilenceAlarm {
     pub rule: AlarmRule,
-    /// None for all subjects of the rule.
+    /// `None` silences all subjects of the rule.
     pub subject: Option<AlarmSubject>,
-    /// None ends a silence.
+    /// `None` ends the silence.
     pub until: Option<Timestamp>,
-    /// Who wants that.
+    /// The operator who requested the silence.
     pub by: Identity,
 }

@@ -47,7 +47,7 @@ macro_rules! command_table {
 }
 
 command_table! {
-    // command      tag  level       lane     deduplication  audit
+    // command      tag  level       queue    deduplication  audit
     ClientOpen      1    FIRST       Request  Unneeded       No;
     // There are too many submits to audit each one; a job records its submitter.
     Submit          2    FIRST       Request  OwnKey         No;
@@ -86,7 +86,7 @@ command_table! {
     SilenceAlarm    42   FIRST       Request  Wrapped        Yes;
     // Nodes look for this command before they apply an entry, so it is never wrapped. A node that cannot read it must stop.
     RaiseLevel      43   FIRST       Request  Unneeded       No;
-    // `Once` is audited if the command that it wraps is.
+    // `Deduplicated` is audited if the command that it wraps is.
     Once            44   ONCE        Request  OwnKey         No;
     SetToken        45   TOKENS      Request  Wrapped        Yes;
     By              46   AUDIT       Request  Unneeded       No;
@@ -121,13 +121,13 @@ struct Properties {
 enum Deduplication {
     /// The command carries a request key.
     OwnKey,
-    /// [`Command::Once`] wraps the command and carries the key.
+    /// [`Command::Deduplicated`] wraps the command and carries the key.
     Wrapped,
     /// The command is idempotent, or no client retries it.
     Unneeded,
 }
 
-/// Whether [`Command::By`] wraps the command to write an audit record.
+/// Whether [`Command::Audited`] wraps the command to write an audit record.
 enum Audit {
     Yes,
     No,
@@ -194,12 +194,12 @@ impl Command {
         self.kind().properties().lane
     }
 
-    /// Whether [`Command::Once`] may wrap the command.
+    /// Whether [`Command::Deduplicated`] may wrap the command.
     pub const fn takes_once(&self) -> bool {
         matches!(self.kind().properties().deduplication, Deduplication::Wrapped)
     }
 
-    /// Whether [`Command::By`] may wrap the command.
+    /// Whether [`Command::Audited`] may wrap the command.
     pub fn is_auditable(&self) -> bool {
         match self {
             Command::Once(once) => once.act.is_auditable(),

@@ -1,15 +1,18 @@
-//! An ordered set of many small things. What comes in its order fills a tree's nodes by half; here they are full, and ten
-//! million runs that wait take half the memory.
+//! A memory-efficient ordered set of many small values, stored in sorted chunks. Inserting in ascending order
+//! leaves the nodes of a B-tree half full, but fills these chunks completely, so ten million waiting runs
+//! take half the memory.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// Enough that the tree above them is small, few enough to be moved for each that comes or goes between them.
+/// The capacity of a chunk: large enough to keep the tree of chunks small, and small enough to shift on each
+/// insert or removal.
 const CHUNK: usize = 128;
 
 #[derive(Debug)]
 pub(super) struct DenseSet<T> {
-    /// Sorted and not empty, each under something that is not after its first and after all of the chunk before it.
+    /// Sorted, non-empty chunks. The key of a chunk is at most its first value and greater than all values of
+    /// the previous chunk.
     chunks: BTreeMap<T, Vec<T>>,
     len: usize,
 }
@@ -21,7 +24,7 @@ impl<T> Default for DenseSet<T> {
 }
 
 impl<T: Copy + Ord> DenseSet<T> {
-    /// Of what is sorted, each once.
+    /// Builds a set from sorted values without duplicates.
     pub(super) fn of_sorted(all: &[T]) -> DenseSet<T> {
         DenseSet {
             chunks: all.chunks(CHUNK).map(|chunk| (chunk[0], chunk.to_vec())).collect(),
@@ -33,7 +36,7 @@ impl<T: Copy + Ord> DenseSet<T> {
         self.len
     }
 
-    /// Whether it was not there.
+    /// Inserts a value. Returns true if it was not in the set.
     pub(super) fn insert(&mut self, new: T) -> bool {
         let Some((_, chunk)) = self.chunks.range_mut(..=new).next_back() else {
             let mut chunk = self.chunks.pop_first().map_or_else(Vec::new, |(_, chunk)| chunk);
@@ -64,7 +67,7 @@ impl<T: Copy + Ord> DenseSet<T> {
         self.chunks.extend(chunks.into_iter().filter_map(|chunk| Some((*chunk.first()?, chunk))));
     }
 
-    /// Whether it was there.
+    /// Removes a value. Returns true if it was in the set.
     pub(super) fn remove(&mut self, old: &T) -> bool {
         let Some((first, chunk)) = self.chunks.range_mut(..=*old).next_back() else { return false };
         let Ok(place) = chunk.binary_search(old) else { return false };
@@ -77,7 +80,7 @@ impl<T: Copy + Ord> DenseSet<T> {
         true
     }
 
-    /// All of them in order, or those after `after`.
+    /// Iterates in order over all values, or over those greater than `after`.
     pub(super) fn after(&self, after: Option<T>) -> impl Iterator<Item = T> {
         let chunk = after.and_then(|after| self.chunks.range(..=after).next_back());
         let rest =
@@ -87,7 +90,7 @@ impl<T: Copy + Ord> DenseSet<T> {
     }
 }
 
-/// Whatever way they came.
+/// Compares the values, regardless of how they are divided into chunks.
 impl<T: Copy + Ord> PartialEq for DenseSet<T> {
     fn eq(&self, other: &DenseSet<T>) -> bool {
         self.len == other.len && self.after(None).eq(other.after(None))

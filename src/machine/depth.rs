@@ -1,4 +1,4 @@
-//! How full the queues of the node groups are, and how old the oldest of what is ready is.
+//! The queue depths of each node group, and the age of its oldest ready run.
 
 use std::collections::BTreeMap;
 
@@ -10,37 +10,39 @@ use super::rows::Rows;
 use super::tables::Tables;
 use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
 
-/// Of each kind and priority so many are looked at: a run that comes back for a retry is dispatched before younger ones,
-/// so the one that has been ready for longest need not be the very first.
+/// The number of runs examined per kind and priority. A run that is ready again for a retry is dispatched
+/// before younger runs, so the run that has been ready longest is not always the first.
 const HEADS: usize = 16;
-/// Priorities of a kind that are looked at.
+/// The number of priorities examined per kind.
 const PRIORITIES: usize = 64;
 
-/// The queues of one group.
+/// The queue depths of one node group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Depth {
-    /// Runs that are not due yet or wait for a retry. The instants to come of crons and repeats are no runs yet.
+    /// Runs that are not due yet or are waiting for a retry. Future occurrences of cron and repeat jobs are
+    /// not runs yet.
     pub waiting: u64,
     pub ready: u64,
     pub executing: u64,
-    /// Since when the oldest run among those that are dispatched next has been ready.
+    /// When the oldest of the runs at the head of the queue became ready.
     pub ready_since: Option<Timestamp>,
 }
 
-/// What the indexes know of the queues: their lengths, and the runs among which the oldest one is.
+/// The in-memory part of the queue depths: the queue lengths and the candidates for the oldest ready run.
 #[derive(Clone, Debug, Default)]
 pub struct Heads(BTreeMap<NodeGroup, (Depth, Vec<RunId>)>);
 
 impl Tables {
-    /// Every group that has a live run. Takes as long as there are groups and TaskTrackers, however long the queues.
+    /// Returns the depths of every node group that has an active run. The cost is proportional to the number
+    /// of groups and TaskTrackers, not to the queue lengths.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn depths(&self) -> Result<BTreeMap<NodeGroup, Depth>, BaseError> {
         self.rows.depths_of(self.heads())
     }
 
-    /// How many runs wait or are ready: in memory all of it.
+    /// Returns the number of waiting and ready runs of each node group, without reading the disk.
     pub fn backlogs(&self) -> BTreeMap<NodeGroup, u64> {
         let indexes = self.indexes();
         let waiting = indexes.waiting_runs().map(|(group, runs)| (group, runs as u64));
@@ -50,7 +52,8 @@ impl Tables {
         backlogs
     }
 
-    /// What [`Rows::depths_of`] needs, for whoever reads the rows of this moment: in memory all of it.
+    /// Returns the input of [`Rows::depths_of`] without reading the disk, for a reader that holds the rows of
+    /// this moment.
     pub fn heads(&self) -> Heads {
         let mut heads = BTreeMap::<NodeGroup, (Depth, Vec<RunId>)>::new();
         let indexes = self.indexes();
@@ -70,10 +73,10 @@ impl Tables {
 }
 
 impl Rows<'_> {
-    /// The queues of the groups that were noted when these rows were taken.
+    /// Computes the queue depths from heads that were captured together with these rows.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn depths_of(&self, heads: Heads) -> Result<BTreeMap<NodeGroup, Depth>, BaseError> {
         let depth = |(group, (depth, first)): (NodeGroup, (Depth, Vec<RunId>))| {
             Ok((group, Depth { ready_since: self.ready_since(first)?, ..depth }))
@@ -94,7 +97,7 @@ impl Rows<'_> {
     }
 }
 
-/// The first runs of each kind and priority.
+/// Returns the first runs of each kind and priority.
 fn first_of(ready: &ReadyGroup) -> Vec<RunId> {
     let mut first_runs = Vec::new();
     for (_, ranks) in ready.kinds() {
@@ -110,5 +113,5 @@ fn first_of(ready: &ReadyGroup) -> Vec<RunId> {
     first_runs
 }
 
-/// After every run of a priority that is due at the same time.
+/// An upper bound for the runs with the same priority and due time.
 const LAST: RunId = RunId { job: JobId(Position::MAX), number: u64::MAX };

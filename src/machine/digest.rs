@@ -1,7 +1,9 @@
-//! A hash over what was written, chained from entry to entry: replicas that differ anywhere differ here from then on.
+//! The replica digest: a hash over all writes, chained from entry to entry. Replicas that diverge in any row
+//! have different digests from then on.
 //!
-//! Rows are hashed as they are, field by field, which takes a quarter of encoding them for it. How numbers and bytes are
-//! mixed is written down here, and not left to a library, since replicas of different builds compare their digests.
+//! Rows are hashed field by field, which takes a quarter of the time of encoding them first. The mixing of
+//! numbers and bytes is defined here rather than by a library, because replicas of different builds compare
+//! their digests.
 
 use std::hash::{Hash, Hasher};
 
@@ -10,10 +12,11 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::key::Key;
 use super::row::Row;
 
-/// Odd, with about as many ones as zeros, so that each bit of a number reaches the middle of the product.
+/// An odd multiplier with about as many ones as zeros, so that every input bit affects the middle of the
+/// product.
 const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// The digest of one entry in the making.
+/// Computes the digest of one log entry.
 pub(super) struct Digest {
     previous: u64,
     mixer: Mixer,
@@ -33,16 +36,16 @@ impl Digest {
         row.hash(&mut self.mixer);
     }
 
-    /// All rows from the first key up to but without the second one went.
+    /// Adds the deletion of the range `from..to`.
     pub(super) fn clear(&mut self, from: &Key, to: &Key) {
         self.is_empty = false;
         from.hash(&mut self.mixer);
-        // No row says so of itself.
+        // The hash of a row never starts with this marker.
         self.mixer.write_u8(u8::MAX);
         to.hash(&mut self.mixer);
     }
 
-    /// An entry that changed nothing leaves the digest as it was.
+    /// Returns the new digest. An entry that changed nothing leaves the digest unchanged.
     pub(super) fn finish(self) -> u64 {
         if self.is_empty { self.previous } else { self.mixer.finish() }
     }
@@ -52,7 +55,7 @@ struct Mixer(u64);
 
 impl Hasher for Mixer {
     fn write_u64(&mut self, number: u64) {
-        // The constant keeps a number that equals the state from leaving nothing of it.
+        // Adding the constant avoids a state of zero when the number equals the state.
         let product = u128::from(self.0 ^ number) * u128::from(FACTOR);
         self.0 = (product as u64 ^ (product >> 64) as u64).wrapping_add(FACTOR);
     }
@@ -110,6 +113,6 @@ mod tests {
         digests.extend([digest(8, 1, written[0]), digest(7, 2, written[0])]);
         let distinct: std::collections::BTreeSet<u64> = digests.iter().copied().collect();
         assert_eq!(distinct.len(), digests.len(), "{digests:x?}");
-        assert_eq!(digest(7, 1, &[]), 7, "nothing was written");
+        assert_eq!(digest(7, 1, &[]), 7, "an entry without writes keeps the digest");
     }
 }

@@ -1,5 +1,5 @@
-//! What the leader should look at after an entry. An effect only repeats what the tables show, so that a new leader,
-//! or one that lost some, finds all of them again by looking.
+//! Hints for the leader about work that an entry has created. An effect only repeats information that is in
+//! the tables, so a new leader, or one that lost effects, can recover all of them by reading the tables.
 
 use crate::domain::{ExecutionId, JobId, NodeGroup, RunId, SessionId};
 
@@ -9,16 +9,17 @@ pub enum Effect {
     Ready(NodeGroup),
     /// The session should stop this execution: it was cancelled, terminated or reclaimed.
     Terminate { session: SessionId, execution: ExecutionId, run: RunId },
-    /// An operator changed how much the session's TaskTracker may be given: it is told.
+    /// An operator changed how many runs the session's TaskTracker may get, and the TaskTracker must be
+    /// notified.
     Held(SessionId),
-    /// The job's look-ahead is short.
+    /// The cron job has too few planned occurrences.
     NeedsPlan(JobId),
-    /// The run has its fate; of a job that ended by itself, the number is the greatest.
+    /// The run reached its final state. The maximum run number stands for the end of the job itself.
     Finished(RunId),
-    /// Feedback for JobClients of this group was made, or is to be told again.
+    /// Feedback for this JobClient group was created or is to be delivered again.
     Feedback(NodeGroup),
-    /// More is old enough to be forgotten than one `Expire` may remove.
+    /// More rows have expired than one `Expire` may remove.
     MoreToExpire,
-    /// What the leader found for `Forget` was of no use, so each replica looked for itself.
+    /// The jobs that the leader looked up for `Purge` were unusable, so each replica did its own lookup.
     NotAsFound,
 }

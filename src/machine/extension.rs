@@ -5,7 +5,7 @@ use crate::domain::extension::extension;
 use crate::domain::{Millis, Timestamp};
 
 extension! {
-    /// Further fields of a [`LiveRun`](super::row::LiveRun).
+    /// Further fields of an [`ActiveRun`](super::row::ActiveRun).
     pub struct LiveExtension {
         /// For a manual retry: the planned time of the run that it retries.
         [tag 1, level 7] planned: Option<Timestamp> = None,
@@ -15,7 +15,7 @@ extension! {
 }
 
 extension! {
-    /// Further fields of a [`LedgerRow`](super::row::LedgerRow).
+    /// Further fields of a [`HistoryRow`](super::row::HistoryRow).
     pub struct LedgerExtension {
         /// For a manual retry: the planned time of the run that it retried.
         [tag 1, level 7] planned: Option<Timestamp> = None,

@@ -1,9 +1,11 @@
-//! The job log's newest lines, in the order in which they came: for whoever follows it.
+//! A bounded in-memory buffer of the newest job log lines, in the order in which they were written, for
+//! readers that follow the log.
 //!
-//! A line is told by where it stands, not by its text: it is read from the rows when somebody asks. Its number is its
-//! entry's index and its place among the lines of that entry, the same on every replica, so that a reader may go on at
-//! another one. Bounded: the oldest are dropped, and a reader that comes too late is told how many it missed. Not stored:
-//! a replica that was opened knows what it has applied since.
+//! The buffer holds references to lines; their text is read from the rows on demand. A line's number consists
+//! of its entry's log index and its position within that entry. It is the same on every replica, so a reader
+//! can continue at another one. When the buffer is full, the oldest lines are dropped, and a slow reader
+//! learns how many it missed. The buffer is not stored, so it contains only lines applied since the replica
+//! was opened.
 
 use std::collections::VecDeque;
 
@@ -15,13 +17,13 @@ use super::rows::Rows;
 use super::writes::Write;
 use crate::domain::{ExecutionId, Position, RunId};
 
-/// Lines that are kept for readers that are behind: a second or two of a busy cluster.
+/// The number of lines buffered for slow readers: one or two seconds of a busy cluster.
 const LINES_MAX: usize = 65_536;
 
-/// The number of a line: the index of its entry, and which of the entry's lines it is, from 1.
+/// The number of a line: the log index of its entry, and its position within that entry, starting at 1.
 pub type LineNumber = (u64, u32);
 
-/// A line of the job log by where it stands.
+/// A reference to a line of the job log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LineRef {
     pub number: LineNumber,
@@ -40,60 +42,60 @@ enum Line {
     Written(Position),
 }
 
-/// The newest lines.
+/// The buffer of the newest lines.
 #[derive(Debug, Default)]
 pub struct Feed {
     lines: VecDeque<LineRef>,
-    /// With what this replica was opened.
+    /// The last applied index when this replica was opened.
     opened: u64,
-    /// The last line before the first of `lines`, as far as is known.
+    /// The number of the last known line before the first one in `lines`.
     base: LineNumber,
-    /// How many lines were dropped.
+    /// The number of lines dropped so far.
     dropped: u64,
     last: LineNumber,
 }
 
-/// Where a reader is, at this replica.
+/// A reader's position in this replica's feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cursor {
     opened: u64,
-    /// Lines before the next one, since the replica was opened.
+    /// The number of lines before the next one, counted since the replica was opened.
     read: u64,
-    /// After what to go on, at any replica.
+    /// The line after which to continue. It is valid at any replica.
     pub number: LineNumber,
 }
 
-/// What a reader gets.
+/// The result of one read from the feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fed {
     pub lines: Vec<LineRef>,
     pub cursor: Cursor,
-    /// Lines that were dropped before the reader came for them.
+    /// The number of lines that were dropped before the reader got to them.
     pub missed: u64,
-    /// Lines may be missing, and nobody here knows how many.
+    /// Whether an unknown number of lines may be missing.
     pub has_gap: bool,
 }
 
 impl Feed {
-    /// Of a machine that was opened with all up to this entry applied.
+    /// Creates the feed of a state machine that was opened with all entries up to `index` applied.
     pub(super) fn since(index: u64) -> Feed {
         Feed { opened: index, base: after(index), last: after(index), ..Feed::default() }
     }
 
-    /// A reader that goes on after a number; whether lines may be missing between.
+    /// Returns a cursor that continues after the line `number`, and whether lines may be missing in between.
     pub fn seek(&self, number: LineNumber) -> (Cursor, bool) {
         let before = self.lines.partition_point(|line| line.number <= number) as u64;
         (Cursor { opened: self.opened, read: self.dropped + before, number }, number < self.base)
     }
 
-    /// A reader of what comes after this entry, the last applied one.
+    /// Returns a cursor that starts after `applied`, the last applied entry.
     pub fn from_now(&self, applied: u64) -> Cursor {
         self.seek(after(applied)).0
     }
 
-    /// Up to `limit` lines, `applied` being the last applied entry.
+    /// Reads up to `limit` lines. `applied` is the index of the last applied entry.
     pub fn read(&self, cursor: Cursor, applied: u64, limit: usize) -> Fed {
-        // A snapshot has replaced the machine since.
+        // The values differ if a snapshot has replaced the state machine since the cursor was created.
         let is_same = cursor.opened == self.opened;
         let (cursor, has_gap) = if is_same { (cursor, false) } else { self.seek(cursor.number) };
         let missed = self.dropped.saturating_sub(cursor.read);
@@ -109,7 +111,7 @@ impl Feed {
         Fed { lines, cursor: Cursor { read, number, ..cursor }, missed, has_gap }
     }
 
-    /// Watches what one command of an entry wrote.
+    /// Returns an observer for the writes of one command of the entry `index`.
     pub(super) fn watch(&mut self, index: u64) -> Watch<'_> {
         Watch { feed: self, index, executed: Vec::new() }
     }
@@ -166,12 +168,12 @@ impl Feed {
     }
 }
 
-/// Sees the writes of one command, in their order.
+/// Derives feed lines from the writes of one command, in their order.
 #[derive(Debug)]
 pub(super) struct Watch<'a> {
     feed: &'a mut Feed,
     index: u64,
-    /// What executed of the runs that have lost their live row and not got their ledger row yet.
+    /// The executions of runs whose active row was deleted and whose history row has not been seen yet.
     executed: Vec<(RunId, ExecutionId)>,
 }
 
@@ -204,16 +206,16 @@ impl Watch<'_> {
     }
 }
 
-/// After all lines of an entry.
+/// Returns a number that is greater than those of all lines of the entry.
 const fn after(index: u64) -> LineNumber {
     (index, u32::MAX)
 }
 
 impl Rows<'_> {
-    /// A line as its rows tell it now; none if they have changed so that it is not there any more.
+    /// Reads a line from the current rows. Returns `None` if the rows have changed and no longer contain it.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn line(&self, of: &LineRef) -> Result<Option<LogView>, BaseError> {
         let lines = match of.run.is_whole() {
             true => self.job_log(of.run.job)?,

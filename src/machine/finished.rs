@@ -1,5 +1,6 @@
-//! A row of the index of finished runs, which has them by the time of their end: all that one command ended in a node group,
-//! since most end by the hundred, or the end of a job itself.
+//! A decoded row of the index of finished runs, which is ordered by end time. A row lists all runs that one
+//! command finished in a node group, because runs usually finish in batches of hundreds. It can also mark the
+//! end of a job itself.
 
 use super::key::Key;
 use super::row::Row;
@@ -8,21 +9,21 @@ use crate::domain::{RunId, Timestamp};
 #[derive(Clone, Debug)]
 pub(super) struct Finished {
     pub(super) at: Timestamp,
-    /// What the row is known by; it need not be left in it.
+    /// The run in the row's key. It may since have been removed from `runs`.
     pub(super) first: RunId,
-    /// In the order in which they ended.
+    /// In the order in which they finished.
     pub(super) runs: Vec<RunId>,
 }
 
 impl Finished {
-    /// `None` for a row of another table.
+    /// Returns `None` for a row of another table.
     pub(super) fn read((key, row): (Key, Row)) -> Option<Finished> {
         let (Key::Finished(_, at, first), Row::Finished(runs)) = (key, row) else { return None };
         Some(Finished { at, first, runs: runs_of(first, runs) })
     }
 }
 
-/// What a row with this run in its key stands for.
+/// Returns the runs of a row whose key contains `first`. An empty row stands for that run alone.
 pub(super) fn runs_of(first: RunId, row: Vec<RunId>) -> Vec<RunId> {
     if row.is_empty() { vec![first] } else { row }
 }

@@ -49,11 +49,11 @@ impl Guard {
         }
     }
 
-    /// Checks the stored jobs that the command reaches. A retried request passes: it only gets its first response again, although
-    /// its job may be gone by now.
+    /// Checks the stored jobs that the command reaches. A retried request passes: it only gets its first
+    /// response again, although its job may be gone by now.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn check_state(&self, rows: &Rows<'_>, command: &Command) -> Result<Option<Refusal>, BaseError> {
         let command = command.innermost();
         let refusal = match (command, target(command)) {
@@ -166,7 +166,8 @@ fn target(command: &Command) -> Option<JobRef> {
     })
 }
 
-/// Rejects the command if a live job of a closed kind holds the task id. The message names neither that job nor its kind.
+/// Rejects the command if an active job of a forbidden kind holds the task id. The message names neither that
+/// job nor its kind.
 fn check_holder(
     rows: &Rows<'_>,
     group: &NodeGroup,

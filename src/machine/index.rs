@@ -1,7 +1,9 @@
-//! In-memory indexes over the live rows: what waits, what is ready, what executes where, who needs a plan.
+//! In-memory indexes over the active rows: waiting runs, ready runs, executions by session, and jobs that
+//! need a plan.
 //!
-//! An index is a function of the rows. [`Indexes::update`] is told the old and the new row of each change, and the same
-//! call rebuilds everything when the machine is opened, so an index can only mirror its rows.
+//! Every index is a function of the rows. [`Indexes::update`] receives the old and the new row of each
+//! change, and the same call rebuilds the indexes when the state machine is opened, so an index always
+//! mirrors its rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -20,7 +22,7 @@ use crate::domain::{
 };
 use crate::planted::{self, Bug};
 
-/// What ripens: a run, or the next instant of a periodic job.
+/// Something that becomes due: a run, or the next occurrence of a periodic job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Waiter {
     Run(RunId),
@@ -36,37 +38,38 @@ impl Waiter {
     }
 }
 
-/// A run that was taken back so often may be what ends its TaskTrackers: the leader dispatches it alone.
+/// A run that was reclaimed this often is a suspected poison job: it may be crashing its TaskTrackers, so the
+/// leader dispatches it alone.
 const SUSPECT_RECLAIMS: u32 = 2;
 
-/// The order of dispatch within a kind: priority, due, id.
+/// The dispatch order within a kind: priority, due time, run id.
 pub type ReadyRank = (i32, Timestamp, RunId);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Indexes {
     waiting: Waiting,
-    /// How many runs of each group wait.
+    /// The number of waiting runs of each node group.
     waiting_runs: BTreeMap<NodeGroup, usize>,
     ready: BTreeMap<NodeGroup, ReadyGroup>,
-    /// Ready runs that may start until then and no later.
+    /// The ready runs that have a start deadline, by that deadline.
     start_by: BTreeSet<(Timestamp, RunId)>,
     executing: ById<ExecutionId, (RunId, SessionId)>,
     by_session: BTreeMap<SessionId, ById<ExecutionId, ()>>,
-    /// How many suspects a session executes.
+    /// The number of suspected poison jobs that each session is executing.
     suspects: BTreeMap<SessionId, usize>,
     sessions: BTreeMap<SessionId, (NodeGroup, Identity)>,
-    /// How many executions each known TaskTracker may have at a time.
+    /// The effective concurrency of each known TaskTracker.
     slots: BTreeMap<SessionId, u32>,
-    /// The TaskTrackers that are not online, by the time since when, for expiry.
+    /// The offline TaskTrackers by the time they went offline, for expiry.
     offline: BTreeSet<(Timestamp, NodeGroup, Identity)>,
     paused: BTreeSet<NodeGroup>,
-    /// Who may call, since each request asks.
+    /// The API tokens. They are in memory because every request checks one.
     tokens: BTreeMap<TokenId, Arc<TokenRow>>,
     needs_plan: BTreeSet<JobId>,
-    /// What of each group lives and has no other index that is by group.
+    /// Per-group counts of the active runs and jobs that no other index counts by group.
     by_group: BTreeMap<NodeGroup, OfGroup>,
     feedback: BTreeMap<NodeGroup, FeedbackGroup>,
-    /// All feedback by its age, for expiry.
+    /// All feedback by the end time of its run, for expiry.
     feedback_ages: BTreeSet<(Timestamp, NodeGroup, RunId)>,
     dead_runs: DeadRuns,
 }
@@ -74,18 +77,18 @@ pub struct Indexes {
 /// The feedback of one group of JobClients.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct FeedbackGroup {
-    /// By the time from which each is told.
+    /// Ordered by the time of the next delivery attempt.
     pending: BTreeSet<(Timestamp, RunId)>,
     dead: BTreeSet<RunId>,
 }
 
 impl FeedbackGroup {
-    /// What waits to be told, with the time from which on, in that order.
+    /// Returns the pending feedback with the time of its next delivery attempt, ordered by that time.
     pub fn pending(&self) -> impl Iterator<Item = (Timestamp, RunId)> {
         self.pending.iter().copied()
     }
 
-    /// Whether it still waits to be told from then on.
+    /// Whether the feedback is still pending with this time for its next attempt.
     pub fn is_pending(&self, next_try: Timestamp, run: RunId) -> bool {
         self.pending.contains(&(next_try, run))
     }
@@ -106,29 +109,29 @@ struct OfGroup {
     suspended: u64,
     cron: u64,
     repeat: u64,
-    /// Periodic jobs of which only executing runs are left.
+    /// Periodic jobs that have only executing runs left.
     ending: u64,
 }
 
-/// What of a node group lives.
+/// The numbers of active runs and periodic jobs of a node group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GroupCounts {
-    /// Runs that are not due yet, or wait for a retry.
+    /// Runs that are not due yet or are waiting for a retry.
     pub waiting: u64,
     pub ready: u64,
     pub executing: u64,
     /// Runs that are held because their job is suspended.
     pub suspended: u64,
-    /// Cron jobs that still have instants.
+    /// Cron jobs that have occurrences left.
     pub cron: u64,
-    /// Repeat jobs that still have instants.
+    /// Repeat jobs that have occurrences left.
     pub repeat: u64,
-    /// Periodic jobs of which only live runs are left.
+    /// Periodic jobs that have only active runs left.
     pub ending: u64,
 }
 
 impl GroupCounts {
-    /// Live runs and periodic jobs: nothing lives if it is 0.
+    /// The total of active runs and periodic jobs. It is 0 if the group has no active job.
     pub fn live(&self) -> u64 {
         let runs = self.waiting + self.ready + self.executing + self.suspended;
         runs + self.cron + self.repeat + self.ending
@@ -140,9 +143,9 @@ impl GroupCounts {
 pub struct ReadyGroup {
     kinds: BTreeMap<Kind, BTreeSet<ReadyRank>>,
     count: usize,
-    /// Planned instants of periodic jobs that have not started, by the time at which they were due.
+    /// The scheduled occurrences of periodic jobs that have not started, by due time.
     instants: BTreeSet<(Timestamp, RunId)>,
-    /// The suspects among `kinds`.
+    /// The suspected poison jobs among `kinds`.
     suspects: BTreeMap<Kind, BTreeSet<ReadyRank>>,
 }
 
@@ -155,7 +158,7 @@ impl ReadyGroup {
         self.count == 0
     }
 
-    /// Of each kind and priority the run that was due first.
+    /// Returns the run with the earliest due time of each kind and priority.
     pub fn first_due(&self) -> impl Iterator<Item = RunId> {
         self.kinds.values().flat_map(|ranks| {
             std::iter::successors(ranks.first(), |(priority, _, _)| {
@@ -166,17 +169,18 @@ impl ReadyGroup {
         })
     }
 
-    /// The planned instant of a periodic job that was due first and has not started.
+    /// Returns the earliest occurrence of a periodic job that is ready and has not started.
     pub fn first_instant(&self) -> Option<(Timestamp, RunId)> {
         self.instants.first().copied()
     }
 
-    /// Whether there is one that should run alone.
+    /// Whether any ready run is a suspected poison job.
     pub fn has_suspects(&self) -> bool {
         !self.suspects.is_empty()
     }
 
-    /// How many runs of these kinds are dispatched before the first suspect, and whether there is one. No kind is all.
+    /// Returns the number of runs of these kinds that are dispatched before the first suspected poison job,
+    /// and whether there is such a job. An empty set means all kinds.
     pub fn before_suspect(&self, kinds: &BTreeSet<Kind>) -> (usize, bool) {
         let taken = || self.kinds.iter().filter(|(kind, _)| kinds.is_empty() || kinds.contains(*kind));
         match self.first(kinds, RunClass::Suspect) {
@@ -185,13 +189,14 @@ impl ReadyGroup {
         }
     }
 
-    /// The run of this class that a TaskTracker with these kinds would get first. No kind is all.
+    /// Returns the run of this class that a TaskTracker with these kinds would get first. An empty set means
+    /// all kinds.
     pub fn first(&self, kinds: &BTreeSet<Kind>, class: RunClass) -> Option<&ReadyRank> {
         let taken = self.ranks(Some(class)).filter(|(kind, _)| kinds.is_empty() || kinds.contains(*kind));
         taken.filter_map(|(_, mut ranks)| ranks.next()).min()
     }
 
-    /// The number of ready suspects of each kind.
+    /// The number of ready suspected poison jobs of each kind.
     pub fn suspect_counts(&self) -> impl Iterator<Item = (&Kind, usize)> {
         self.suspects.iter().map(|(kind, ranks)| (kind, ranks.len()))
     }
@@ -215,7 +220,7 @@ impl ReadyGroup {
 }
 
 impl Indexes {
-    /// When the next Tick would change something.
+    /// The earliest time at which a `Tick` would change something.
     pub fn next_due(&self) -> Option<Timestamp> {
         let ripens = self.waiting.after(None).next().map(|(at, _, _)| at);
         let expires = self.start_by.first().map(|(start_by, _)| *start_by + Millis::new(1));
@@ -227,7 +232,7 @@ impl Indexes {
         self.start_by.iter().take_while(move |(start_by, _)| *start_by < now).map(|(_, run)| *run)
     }
 
-    /// What is due at `now`, in order.
+    /// Returns the runs and occurrences that are due at `now`, in order.
     pub fn due(&self, now: Timestamp) -> impl Iterator<Item = Waiter> {
         self.waiting.after(None).take_while(move |(at, _, _)| *at <= now).map(|(_, _, waiter)| waiter)
     }
@@ -236,7 +241,7 @@ impl Indexes {
         self.waiting.len()
     }
 
-    /// The groups that have runs which wait, and how many.
+    /// The node groups that have waiting runs, with the number of those runs.
     pub fn waiting_runs(&self) -> impl Iterator<Item = (&NodeGroup, usize)> {
         self.waiting_runs.iter().map(|(group, count)| (group, *count))
     }
@@ -267,12 +272,12 @@ impl Indexes {
         self.by_session.get(&session).map_or(0, ById::len)
     }
 
-    /// Whether it executes what should run alone.
+    /// Whether the session is executing a suspected poison job.
     pub fn has_suspect(&self, session: SessionId) -> bool {
         self.suspects.contains_key(&session)
     }
 
-    /// The sessions that execute something, and how much.
+    /// The sessions that have executions, with the number of those executions.
     pub fn executing_by_session(&self) -> impl Iterator<Item = (SessionId, usize)> {
         self.by_session.iter().map(|(session, executions)| (*session, executions.len()))
     }
@@ -286,18 +291,18 @@ impl Indexes {
         self.sessions.iter().map(|(session, who)| (*session, who))
     }
 
-    /// What waits, after `after`, in the order in which it ripens.
+    /// Returns the waiting runs and occurrences after `after`, in the order in which they become due.
     pub(super) fn waiting_after(&self, after: Option<Ripening>) -> impl Iterator<Item = Ripening> {
         self.waiting.after(after)
     }
 
-    /// What executes, after `after`, in the order of its start.
+    /// Returns the executions after `after`, in the order in which they started.
     pub fn executing_after(&self, after: Option<ExecutionId>) -> impl Iterator<Item = (ExecutionId, RunId)> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         self.executing.range((from, Bound::Unbounded)).map(|(execution, (run, _))| (*execution, *run))
     }
 
-    /// What executes, before `before`, the last start first.
+    /// Returns the executions before `before`, newest first.
     pub fn executing_before(
         &self,
         before: Option<ExecutionId>,
@@ -307,7 +312,7 @@ impl Indexes {
         executing.map(|(execution, (run, _))| (*execution, *run))
     }
 
-    /// The groups from this one on that have ready runs.
+    /// Returns the node groups that have ready runs, starting at `first`.
     pub(super) fn ready_from<'a>(
         &'a self,
         first: Option<&NodeGroup>,
@@ -334,20 +339,20 @@ impl Indexes {
         })
     }
 
-    /// The groups of which something lives or a TaskTracker is known.
+    /// The node groups that have an active job or a known TaskTracker.
     pub fn groups(&self) -> BTreeSet<&NodeGroup> {
         let of_sessions = self.sessions.values().map(|(group, _)| group);
         self.by_group.keys().chain(self.ready.keys()).chain(of_sessions).collect()
     }
 
-    /// What of a group lives: as long as there are sessions.
+    /// Counts the active runs and jobs of a node group. The cost is proportional to the number of sessions.
     pub fn group(&self, group: &NodeGroup) -> GroupCounts {
         let sessions = self.sessions.iter().filter(|(_, (of, _))| of == group);
         let executing = sessions.map(|(session, _)| self.executing_on(*session) as u64).sum();
         GroupCounts { executing, ..self.group_but_for_executing(group) }
     }
 
-    /// The same without what executes, at once.
+    /// Like [`Indexes::group`], but faster because it reports `executing` as 0.
     pub fn group_but_for_executing(&self, group: &NodeGroup) -> GroupCounts {
         let of = self.by_group.get(group).copied().unwrap_or_default();
         let OfGroup { waiting, suspended, cron, repeat, ending } = of;
@@ -355,17 +360,17 @@ impl Indexes {
         GroupCounts { waiting, ready, executing: 0, suspended, cron, repeat, ending }
     }
 
-    /// How many executions the session may have at a time; none if it is drained or unknown.
+    /// The session's effective concurrency. It is 0 if the session is drained or unknown.
     pub fn slots(&self, session: SessionId) -> u32 {
         self.slots.get(&session).copied().unwrap_or(0)
     }
 
-    /// Whether nothing of the group may be dispatched.
+    /// Whether dispatch is paused for the node group.
     pub fn is_paused(&self, group: &NodeGroup) -> bool {
         self.paused.contains(group)
     }
 
-    /// The groups of which nothing may be dispatched.
+    /// The node groups for which dispatch is paused.
     pub fn paused_groups(&self) -> impl Iterator<Item = &NodeGroup> {
         self.paused.iter()
     }
@@ -396,13 +401,13 @@ impl Indexes {
         &self.dead_runs
     }
 
-    /// Feedback of runs that ended before then, the oldest first.
+    /// Returns the feedback of runs that finished before `end`, oldest first.
     pub(super) fn feedback_before(&self, end: Timestamp) -> impl Iterator<Item = (&NodeGroup, RunId)> {
         let old = self.feedback_ages.iter().take_while(move |(ended, _, _)| *ended < end);
         old.map(|(_, group, run)| (group, *run))
     }
 
-    /// TaskTrackers that went offline before then, the first one first.
+    /// Returns the TaskTrackers that went offline before `end`, oldest first.
     pub(super) fn offline_before(
         &self,
         end: Timestamp,
@@ -410,7 +415,7 @@ impl Indexes {
         self.offline.iter().take_while(move |(since, _, _)| *since < end)
     }
 
-    /// The names of those that are not as in `other`.
+    /// Returns the names of the indexes that differ from those in `other`.
     pub(super) fn differences(&self, other: &Indexes) -> Vec<&'static str> {
         let same = [
             ("waiting", self.waiting == other.waiting),
@@ -434,7 +439,7 @@ impl Indexes {
         same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect()
     }
 
-    /// Whether rows under this key are indexed, so that a change must know the old row.
+    /// Whether the row with this key is indexed. A change to such a row must supply the old row.
     pub fn watches(key: &Key) -> bool {
         matches!(
             key,
@@ -448,7 +453,7 @@ impl Indexes {
         )
     }
 
-    /// A row changed from `old` to `new`.
+    /// Updates the indexes after a row changed from `old` to `new`.
     pub fn update(&mut self, key: &Key, old: Option<&Row>, new: Option<&Row>) {
         match key {
             Key::Live(run) => {
@@ -567,7 +572,8 @@ impl Indexes {
         }
     }
 
-    /// Many first runs of jobs at once. [`Indexes::count_waiting`] is told of their groups.
+    /// Inserts the first runs of many jobs at once. The caller must also call [`Indexes::count_waiting`] for
+    /// their groups.
     pub(super) fn insert_first_runs(&mut self, runs: Vec<FirstRun>) {
         self.waiting.insert_first_runs(runs);
     }
@@ -708,7 +714,7 @@ impl LiveRun {
 }
 
 impl PeriodicRow {
-    /// When its next instant ripens, if one is known.
+    /// When the next occurrence becomes due, if one is known and the plan is not stalled.
     pub fn ripens_at(&self) -> Option<Timestamp> {
         match &self.rhythm {
             Rhythm::Planned { stalled: true, .. } => None,
@@ -716,7 +722,7 @@ impl PeriodicRow {
         }
     }
 
-    /// Its next instant, if one is known and its job is not suspended.
+    /// The next scheduled time, if one is known and the job is not suspended.
     pub fn next_instant(&self) -> Option<Timestamp> {
         match &self.rhythm {
             _ if self.suspended => None,
@@ -726,7 +732,7 @@ impl PeriodicRow {
         }
     }
 
-    /// Whether the leader's calendar should go on.
+    /// Whether the leader should plan more occurrences.
     pub fn needs_plan(&self) -> bool {
         match &self.rhythm {
             _ if self.suspended => false,
@@ -735,7 +741,7 @@ impl PeriodicRow {
         }
     }
 
-    /// The instant after which a plan goes on.
+    /// The scheduled time after which the next plan continues.
     pub fn planned_until(&self) -> Timestamp {
         match &self.rhythm {
             Rhythm::Planned { ahead, .. } => ahead.back().copied().unwrap_or(self.settled),
@@ -743,7 +749,7 @@ impl PeriodicRow {
         }
     }
 
-    /// Whether no instant will come any more.
+    /// Whether the job has no occurrences left.
     pub fn is_exhausted(&self) -> bool {
         match &self.rhythm {
             Rhythm::Planned { ahead, ended, .. } => *ended && ahead.is_empty(),

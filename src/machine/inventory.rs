@@ -1,5 +1,5 @@
-//! What rows amount to: how many each table has, with a digest of them, and what lives in each node group. Two sets of rows with
-//! equal inventories are equal. Rows come as the disk has them, in the order of their keys.
+//! A summary of a set of rows: the row count and digest of each table, and the active runs of each node
+//! group. Two sets of rows with equal inventories are equal. The input is encoded rows in key order.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use super::key::tag;
 use super::row::{LiveState, Row};
 use crate::domain::NodeGroup;
 
-/// What there is.
+/// The summary of all tables and queues.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
-    /// By their names.
+    /// By table name.
     pub tables: BTreeMap<String, TableContent>,
     /// By node group.
     pub queues: BTreeMap<String, QueueContent>,
@@ -26,11 +26,11 @@ pub struct Inventory {
 pub struct TableContent {
     pub rows: u64,
     pub bytes: u64,
-    /// Over keys and rows, 16 hexadecimal digits.
+    /// A hash of the keys and rows, as 16 hexadecimal digits.
     pub digest: String,
 }
 
-/// What of a node group lives.
+/// The numbers of active runs and periodic jobs of a node group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueContent {
     pub waiting: u64,
@@ -47,7 +47,7 @@ impl Inventory {
     }
 }
 
-/// An inventory in the making.
+/// Builds an [`Inventory`] row by row.
 #[derive(Debug, Default)]
 pub struct Tally {
     tables: BTreeMap<u8, (u64, u64, u64)>,
@@ -55,16 +55,17 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Takes in the next row.
+    /// Adds the next row.
     ///
     /// # Errors
-    /// If it is of a kind that has to be read, and cannot be.
+    /// Fails if the row is an active run or a periodic row and cannot be decoded.
     pub fn add(&mut self, key: &[u8], row: &[u8]) -> Result<(), BaseError> {
         let table = key.first().copied().unwrap_or_default();
         let (rows, bytes, digest) = self.tables.entry(table).or_default();
         *rows += 1;
         *bytes += (key.len() + row.len()) as u64;
-        // The length of the key is in the seed of its row, so that no byte can move from one to the other.
+        // The key's length is part of the row's seed, so that moving a byte between key and row changes the
+        // digest.
         let seed = xxh3_64_with_seed(key, *digest).wrapping_add(key.len() as u64);
         *digest = xxh3_64_with_seed(row, seed);
         let wrong = |problem: codec::CodecError| BaseError::Corrupt {
@@ -137,7 +138,7 @@ mod tests {
 
     fn of(rows: &[(&[u8], &[u8])]) -> Inventory {
         let mut tally = Tally::default();
-        rows.iter().for_each(|(key, row)| tally.add(key, row).expect("these are not read"));
+        rows.iter().for_each(|(key, row)| tally.add(key, row).expect("rows of these tables are not decoded"));
         tally.inventory()
     }
 

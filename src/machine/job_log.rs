@@ -1,5 +1,5 @@
-//! The written lines of the job log: what user code said, and what no other row shows. Each is put here and taken away
-//! here, so that what they all take is known and the oldest can be found.
+//! The stored lines of the job log: output of user code, and events that no other row records. All lines are
+//! written and deleted through this module, so that it can track their total size and find the oldest ones.
 
 use super::base::BaseError;
 use super::change::Change;
@@ -7,10 +7,11 @@ use super::key::Key;
 use super::row::{JobLogKind, JobLogRow, LogAgeRow, Row};
 use crate::domain::{Position, RunId, Timestamp};
 
-/// What a line takes beside its text: its key, its row's frame and its part of an age row, roughly.
+/// The approximate size of a line without its text: its key, its row's frame and its share of a retention
+/// record.
 const LINE_BYTES: u64 = 64;
 
-/// What a line counts for in `Limits::job_log_bytes_max`.
+/// Returns the size that a line counts towards `Limits::job_log_bytes_max`.
 pub(super) fn cost(row: &JobLogRow) -> u64 {
     let text = match &row.what {
         JobLogKind::Biz { text, .. } => text.len() as u64,
@@ -20,11 +21,11 @@ pub(super) fn cost(row: &JobLogRow) -> u64 {
     LINE_BYTES + text
 }
 
-/// Lines about one run that one command writes: they age together.
+/// Writes the lines of one command about one run. They share a retention record and expire together.
 #[derive(Debug)]
 pub(super) struct Lines {
     run: RunId,
-    /// The first one and the last.
+    /// The positions of the first and the last line.
     written: Option<(Position, Position)>,
 }
 
@@ -58,7 +59,7 @@ pub(super) fn write(change: &mut Change<'_>, run: RunId, row: JobLogRow) -> Posi
     position
 }
 
-/// Writes a line again that says more now; false if it was forgotten.
+/// Overwrites a line with updated content. Returns false if the line was purged.
 pub(super) fn rewrite(
     change: &mut Change<'_>,
     run: RunId,
@@ -72,7 +73,8 @@ pub(super) fn rewrite(
     Ok(true)
 }
 
-/// Whether there are lines about these runs, their jobs, or what is between them: one look where each would cost as much.
+/// Whether the job log has any line in the key range that covers these runs and their jobs. One scan of the
+/// range costs as much as a scan for a single run.
 pub(super) fn is_about_some(change: &Change<'_>, runs: &[RunId]) -> Result<bool, BaseError> {
     let (Some(first), Some(last)) = (runs.iter().min(), runs.iter().max()) else { return Ok(false) };
     let (from, to) =
@@ -80,7 +82,7 @@ pub(super) fn is_about_some(change: &Change<'_>, runs: &[RunId]) -> Result<bool,
     Ok(!change.scan(&from, &to, 1)?.is_empty())
 }
 
-/// Forgets lines about a run, at most `limit`; returns how many.
+/// Purges at most `limit` lines about a run and returns their number.
 pub(super) fn forget(
     change: &mut Change<'_>,
     run: RunId,
@@ -99,8 +101,8 @@ pub(super) fn forget(
     Ok(forgotten)
 }
 
-/// Forgets the oldest lines until the rest is young enough and takes no more than it may; false if there is more than
-/// `budget` rows of it.
+/// Purges the oldest lines until none is older than `oldest_retained` and the rest fit in `bytes_max`.
+/// Returns false if it used up `budget` row deletions.
 pub(super) fn forget_old(
     change: &mut Change<'_>,
     oldest_kept: Timestamp,
@@ -109,7 +111,8 @@ pub(super) fn forget_old(
 ) -> Result<bool, BaseError> {
     let (from, to) =
         (Key::LogAge(Position::MIN, RunId::default()), Key::LogAge(Position::MAX, RunId::default()));
-    // This is asked many times a second while runs are forgotten, and mostly the oldest line stays.
+    // Fast path: this runs many times per second while runs are being purged, and the oldest line usually
+    // stays.
     let is_old = |(_, row): &(Key, Row)| matches!(row, Row::LogAge(row) if row.at < oldest_kept);
     if *change.job_log_bytes() <= bytes_max && !change.scan(&from, &to, 1)?.iter().any(is_old) {
         return Ok(true);

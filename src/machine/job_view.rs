@@ -1,5 +1,5 @@
-//! A job with what is live of it: what people are shown of a job. Many are made together, since what lies together on disk
-//! is read together.
+//! The user-facing view of a job: its row, state, schedule and current run. Views are built in batches, so
+//! that rows that are adjacent on disk are read together.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -16,25 +16,27 @@ pub enum JobState {
     Waiting,
     Ready,
     Executing,
-    /// Nothing of it is dispatched until it is resumed; what executes runs out.
+    /// No run is dispatched until the job is resumed. Executing runs continue.
     Suspended,
     Ended(Fate),
 }
 
-/// A job with what is live of it.
+/// A job with its state, schedule and current run.
 #[derive(Clone, Debug)]
 pub struct JobView {
     pub id: JobId,
     pub row: Arc<JobRow>,
     pub state: JobState,
     pub periodic: Option<Arc<PeriodicRow>>,
-    /// The newest run: live if there is one, else the last that ended.
+    /// The current run: an active run if there is one, otherwise the last finished run.
     pub run: Option<RunView>,
 }
 
 impl Rows<'_> {
+    /// Returns the view of one job.
+    ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn job_view(&self, id: JobId) -> Result<Option<JobView>, BaseError> {
         match self.job_row(id)? {
             Some(row) => Ok(self.job_views(vec![(id, row)])?.pop()),
@@ -42,7 +44,7 @@ impl Rows<'_> {
         }
     }
 
-    /// One view for each job, in their order.
+    /// Returns one view per job, in the same order.
     pub(super) fn job_views(&self, jobs: Vec<(JobId, Arc<JobRow>)>) -> Result<Vec<JobView>, BaseError> {
         let periodic = self.periodic_rows(jobs.iter().map(|(id, _)| *id))?;
         let runs = self.newest_runs(&jobs, &periodic)?;
@@ -50,7 +52,7 @@ impl Rows<'_> {
         Ok(jobs.map(|(((id, row), periodic), run)| JobView::of(id, row, periodic, run)).collect())
     }
 
-    /// The rhythm of each of these jobs, if it has one.
+    /// Returns the periodic row of each job, if it has one.
     pub(super) fn periodic_rows(
         &self,
         jobs: impl Iterator<Item = JobId>,
@@ -60,7 +62,7 @@ impl Rows<'_> {
         Ok(rows.into_iter().map(periodic).collect())
     }
 
-    /// Of each job the live run that was made first, else the last one that ended.
+    /// Returns each job's oldest active run or, if it has none, its last finished run.
     fn newest_runs(
         &self,
         jobs: &[(JobId, Arc<JobRow>)],
@@ -77,7 +79,7 @@ impl Rows<'_> {
                 last.push((place, RunId { job: *id, number }));
             }
         }
-        // A job without a rhythm has one live run at most, the last one.
+        // A job without a periodic row has at most one active run, which is its last run.
         for key in [Key::Live, Key::Ledger] {
             let keys: Vec<Key> = last.iter().map(|(_, run)| key(*run)).collect();
             let rows = self.get_together(&keys)?;
@@ -97,7 +99,7 @@ impl Rows<'_> {
 }
 
 impl JobView {
-    /// How many runs it had so far, those that are forgotten included.
+    /// The number of runs created so far, including purged ones.
     pub fn runs_made(&self) -> u64 {
         self.periodic.as_ref().map_or(self.row.next_number, |row| row.next_number)
     }

@@ -1,6 +1,6 @@
-//! What each node group keeps of its finished runs: how many, and since when. So whoever forgets the old ones finds the groups
-//! that have some among any number of others, and does not step over what was deleted before, of which the disk keeps marks
-//! for long.
+//! Tracks how many finished runs each node group retains, and a lower bound for their end times. Retention
+//! cleanup uses it to find the groups that have runs to purge, and to start its scans after the tombstones of
+//! earlier deletions, which stay on disk for a long time.
 
 use std::collections::BTreeMap;
 
@@ -16,17 +16,17 @@ pub(super) struct KeptRuns(Mutex<BTreeMap<NodeGroup, Kept>>);
 #[derive(Clone, Copy, Debug)]
 struct Kept {
     runs: u64,
-    /// None ended before.
+    /// A lower bound for the end times of the retained runs.
     since: Timestamp,
 }
 
 impl KeptRuns {
-    /// A group as it is found on disk.
+    /// Adds a node group that was read from disk.
     pub(super) fn found(&mut self, group: NodeGroup, row: &GroupRow, since: Timestamp) {
         self.0.get_mut().insert(group, Kept { runs: row.kept, since });
     }
 
-    /// The counters of a group changed. Of a new one, no run ended before `now`.
+    /// Records a change of a node group's counters. A new group has no run that finished before `now`.
     pub(super) fn counted(&mut self, group: &NodeGroup, row: Option<&Row>, now: Timestamp) {
         let groups = self.0.get_mut();
         let Some(Row::Group(row)) = row else {
@@ -44,7 +44,7 @@ impl KeptRuns {
         self.total(Some(group)) - dead.count(group)
     }
 
-    /// How many are kept of one group, or of all.
+    /// The number of retained runs of one node group, or of all groups.
     pub(super) fn total(&self, group: Option<&NodeGroup>) -> u64 {
         match group {
             Some(group) => self.0.lock().get(group).map_or(0, |kept| kept.runs),
@@ -52,31 +52,32 @@ impl KeptRuns {
         }
     }
 
-    /// The groups that have more runs than that, or may have some that ended before `end`.
+    /// Returns the node groups that have more than `runs_max` runs or may have runs that finished before
+    /// `end`.
     pub(super) fn to_forget(&self, end: Timestamp, runs_max: u64, dead: &DeadRuns) -> Vec<NodeGroup> {
         let groups = self.0.lock();
         let has_some = |group, kept: &Kept| kept.runs - dead.count(group) > runs_max || kept.since < end;
         groups.iter().filter(|(group, kept)| has_some(*group, kept)).map(|(group, _)| group.clone()).collect()
     }
 
-    /// When the oldest run ended, or earlier.
+    /// A lower bound for the end time of the group's oldest run.
     pub(super) fn since(&self, group: &NodeGroup) -> Timestamp {
         self.0.lock().get(group).map_or(Timestamp::ZERO, |kept| kept.since)
     }
 
-    /// Older ones went.
+    /// Sets the lower bound after older runs were purged.
     pub(super) fn begin_at(&self, group: &NodeGroup, since: Timestamp) {
         if let Some(kept) = self.0.lock().get_mut(group) {
             kept.since = since;
         }
     }
 
-    /// A run that ended at this earlier time was added.
+    /// Lowers the bound, if necessary, for an added run that finished at `ended`.
     pub(super) fn include(&self, group: &NodeGroup, ended: Timestamp) {
         self.begin_at(group, self.since(group).min(ended));
     }
 
-    /// Whether that is what it knows of the group, whose oldest run ended then.
+    /// Whether the tracked state matches the group's row and `oldest`, the end time of its oldest run.
     pub(super) fn mirrors(&self, group: &NodeGroup, row: &GroupRow, oldest: Option<Timestamp>) -> bool {
         let is_so = |kept: &Kept| kept.runs == row.kept && oldest.is_none_or(|oldest| kept.since <= oldest);
         self.0.lock().get(group).is_some_and(is_so)

@@ -1,31 +1,31 @@
-//! The tables' keys. A key's byte order is its meaning: the bytes sort as the variants and fields do, so that a scan of
-//! the disk and a scan of the in-memory layers merge.
+//! The keys of the tables. Encoded keys sort in the same order as the variants and fields of [`Key`], so that
+//! scans of the disk and of the in-memory write buffers can be merged.
 //!
-//! One tag byte, then numbers in big endian and names ended by a zero byte (names hold no control characters). A tag
-//! never changes its meaning and is never used again.
+//! An encoded key is one tag byte followed by big-endian numbers and zero-terminated names (names contain no
+//! control characters). A tag never changes its meaning and is never reused.
 
 use crate::domain::{
     AlarmRule, AlarmSubject, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId, TaskId,
     Timestamp, TokenId,
 };
 
-/// Where a row is. The order of the variants is the order of their tags.
+/// The key of a row. Each variant is one table, and the variants are in the order of their tags.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Key {
-    /// Consensus keeps its marks here.
+    /// Opaque metadata that the Raft module stores with the tables.
     Mark(u8),
     Meta,
     Job(JobId),
-    /// The specification of an older revision that a live run still uses.
+    /// The specification of an older job revision that an active run still uses.
     Body(JobId, u32),
     TaskKey(NodeGroup, TaskId),
     Live(RunId),
     Periodic(JobId),
     Ledger(RunId),
-    /// For expiry, by the time at which runs ended, with the first of those that one command ended; the greatest number stands
-    /// for the end of a job itself.
+    /// The retention index: finished runs by end time. The run id is the first of the runs that one command
+    /// finished. The maximum run number stands for the end of the job itself.
     Finished(NodeGroup, Timestamp, RunId),
-    /// The greatest number stands for the job itself.
+    /// A job log line. The maximum run number stands for the job itself.
     JobLog(RunId, Position),
     Tracker(NodeGroup, Identity),
     Group(NodeGroup),
@@ -33,34 +33,36 @@ pub enum Key {
     Answer(ClientId, u64),
     Request(RequestId),
     RequestAge(Timestamp, RequestId),
-    /// A job that was deleted or forgotten, as long as rows of it are left.
+    /// A tombstone for a deleted or purged job, kept while any of the job's rows remain.
     Deleted(JobId),
-    /// By the group of JobClients that shall hear it.
+    /// Feedback, keyed by the JobClient group that receives it.
     Feedback(NodeGroup, RunId),
     FeedbackGroup(NodeGroup),
-    /// The history of nodes, in the order of the log.
+    /// The connection history of nodes, in log order.
     NodeEvent(Position),
-    /// For the job log's retention: the first of the lines that one command wrote about a run.
+    /// The retention index of the job log, keyed by the first line that one command wrote about a run.
     LogAge(Position, RunId),
-    /// By its minute, so that old ones are found; so the next two.
+    /// Statistics of a node group. The three statistics tables are keyed by minute first, so that old rows
+    /// are easy to find.
     GroupStats(Timestamp, NodeGroup),
     TrackerStats(Timestamp, NodeGroup, Identity),
-    /// By the JobTracker's name.
+    /// Statistics of a JobTracker, keyed by minute and name.
     JobTrackerStats(Timestamp, Identity),
     Sampled(NodeGroup),
-    /// The node groups that are paused.
+    /// A paused node group.
     Paused(NodeGroup),
     Alarm(AlarmRule, AlarmSubject),
-    /// Of one subject; none stands for all of the rule.
+    /// The silence of one subject, or of all subjects of the rule if `None`.
     Silence(AlarmRule, Option<AlarmSubject>),
     Token(TokenId),
-    /// Counted from 0, without a gap.
+    /// An audit record. Records are numbered consecutively from 0.
     Audit(u64),
-    /// A dead run that has its own retention limits, by the time of its end. It is not in [`Key::Finished`] meanwhile.
+    /// A dead run that has its own retention limits, keyed by end time. While it is here, it is not in
+    /// [`Key::Finished`].
     DeadRun(NodeGroup, Timestamp, RunId),
 }
 
-/// The stored tags, one a table.
+/// The stored tag of each table.
 pub(crate) mod tag {
     pub(crate) const MARK: u8 = 1;
     pub(crate) const META: u8 = 2;
@@ -215,29 +217,30 @@ impl Key {
         }
     }
 
-    /// The bytes of a group's first possible task key, and what is after all of them.
+    /// Returns the half-open range of encoded keys that contains all task keys of a group.
     pub(super) fn task_keys(group: &NodeGroup) -> (Vec<u8>, Vec<u8>) {
         let mut from = vec![tag::TASK_KEY];
         name(&mut from, group.as_str());
-        // No byte of a name is as large.
+        // No byte of a UTF-8 name is 0xff.
         let to = from.iter().copied().chain([u8::MAX]).collect();
         (from, to)
     }
 
-    /// The task id of a task key whose first `group_bytes` are those of [`Key::task_keys`].
+    /// Decodes the task id of an encoded task key. `group_bytes` is the length of the prefix that
+    /// [`Key::encoded_task_key_range`] returns as the start of the range.
     pub(super) fn task_id_of(bytes: &[u8], group_bytes: usize) -> Option<TaskId> {
         let mut rest = Reader(bytes.get(group_bytes..)?);
         TaskId::new(rest.name()?).ok().filter(|_| rest.0.is_empty())
     }
 
-    /// The task keys of a group, up to but without the second key.
+    /// Returns the half-open range of a group's task keys.
     pub(super) fn task_keys_of(group: &NodeGroup) -> (Key, Key) {
-        let key = |task| Key::TaskKey(group.clone(), TaskId::new(task).expect("it is printable"));
+        let key = |task| Key::TaskKey(group.clone(), TaskId::new(task).expect("the task id is printable"));
         (key("\u{20}"), key("\u{10ffff}"))
     }
 
-    /// The tables whose rows are indexed in memory, each from its first key up to but without the second one; in two parts of
-    /// about the same size if jobs came evenly up to the id of this log index.
+    /// Returns the half-open key ranges of the tables that are indexed in memory, split into two parts. The
+    /// parts are about equally large if jobs were submitted evenly up to the log index `last`.
     pub(super) fn indexed_halves(last: u64) -> [Vec<(Key, Key)>; 2] {
         let run = |job| RunId { job: JobId(job), number: 0 };
         let middle = Key::Live(run(Position::new(last / 2, 0)));
@@ -255,57 +258,57 @@ impl Key {
         ]
     }
 
-    /// Not after any TaskTracker's key.
+    /// A lower bound for the keys of TaskTrackers.
     pub fn first_tracker() -> Key {
         let first = "\u{20}";
         let (group, identity) = (NodeGroup::new(first), Identity::new(first));
         Key::Tracker(group.expect("a space is printable"), identity.expect("a space is printable"))
     }
 
-    /// The index of finished runs, up to but without the second key.
+    /// Returns the half-open key range of the index of finished runs.
     pub(super) fn finished() -> (Key, Key) {
         let first = Key::Finished(first_group_name(), Timestamp::ZERO, RunId::default());
         (first, Key::JobLog(RunId::default(), Position::MIN))
     }
 
-    /// The TaskTrackers of a group, up to but without the second key.
+    /// Returns the half-open key range of a group's TaskTrackers.
     pub fn trackers_of(group: &NodeGroup) -> (Key, Key) {
-        let name = |name: &str| Identity::new(name).expect("it is printable");
+        let name = |name: &str| Identity::new(name).expect("the identity is printable");
         let key = |name| Key::Tracker(group.clone(), name);
         (key(name("\u{20}")), key(name(&"\u{10ffff}".repeat(2))))
     }
 
-    /// After every TaskTracker's key and not after any group's.
+    /// An upper bound for the keys of TaskTrackers and a lower bound for the keys of node groups.
     pub fn first_group() -> Key {
         Key::Group(first_group_name())
     }
 
-    /// Not after any paused group's key.
+    /// A lower bound for the keys of paused node groups.
     pub fn first_paused() -> Key {
         Key::Paused(NodeGroup::new("\u{20}").expect("a space is printable"))
     }
 
-    /// After every group's key.
+    /// An upper bound for the keys of node groups.
     pub fn first_client() -> Key {
         Key::Client(ClientId::default())
     }
 
-    /// Not after any feedback's key.
+    /// A lower bound for the keys of feedback.
     pub fn first_feedback() -> Key {
         Key::Feedback(first_group_name(), RunId::default())
     }
 
-    /// After every feedback's key and not after any counter of it.
+    /// An upper bound for the keys of feedback and a lower bound for the keys of feedback counters.
     pub fn first_feedback_group() -> Key {
         Key::FeedbackGroup(first_group_name())
     }
 
-    /// After every counter of feedback.
+    /// An upper bound for the keys of feedback counters.
     pub fn after_feedback_groups() -> Key {
         Key::NodeEvent(Position::MIN)
     }
 
-    /// For each of the three tables of series: not after any row of this minute.
+    /// Returns a lower bound for the rows of this minute in each of the three statistics tables.
     pub fn first_stats(minute: Timestamp) -> [Key; 3] {
         let first = "\u{20}";
         let group = NodeGroup::new(first).expect("a space is printable");
@@ -317,7 +320,7 @@ impl Key {
         ]
     }
 
-    /// The minute of a row of the series.
+    /// Returns the minute of a statistics row.
     pub fn stats_minute(&self) -> Option<Timestamp> {
         match self {
             Key::GroupStats(minute, _) | Key::TrackerStats(minute, ..) | Key::JobTrackerStats(minute, _) => {
@@ -327,35 +330,35 @@ impl Key {
         }
     }
 
-    /// After every key of this version.
+    /// An upper bound for all keys that this version knows.
     pub fn end() -> Key {
-        let last = NodeGroup::new("\u{10ffff}".repeat(64)).expect("64 printable characters are a name");
+        let last = NodeGroup::new("\u{10ffff}".repeat(64)).expect("64 printable characters are a valid name");
         Key::DeadRun(last, Timestamp::MAX, RunId::default())
     }
 
-    /// The alarms of a rule, up to but without the second key.
+    /// Returns the half-open key range of a rule's alarms.
     pub fn alarms_of(rule: AlarmRule) -> (Key, Key) {
-        let name = |name: &str| AlarmSubject::new(name).expect("it is printable");
+        let name = |name: &str| AlarmSubject::new(name).expect("the subject is printable");
         (Key::Alarm(rule, name("\u{20}")), Key::Alarm(rule, name(&"\u{10ffff}".repeat(2))))
     }
 
-    /// All alarms, up to but without the second key.
+    /// Returns the half-open key range of all alarms.
     pub fn alarms() -> (Key, Key) {
-        let first = AlarmRule::ALL.first().expect("there are rules");
+        let first = AlarmRule::ALL.first().expect("at least one alarm rule exists");
         (Key::alarms_of(*first).0, Key::Silence(*first, None))
     }
 
-    /// All silences, up to but without the second key.
+    /// Returns the half-open key range of all silences.
     pub fn silences() -> (Key, Key) {
         (Key::alarms().1, Key::tokens().0)
     }
 
-    /// All tokens, up to but without the second key.
+    /// Returns the half-open key range of all tokens.
     pub fn tokens() -> (Key, Key) {
         (Key::Token(TokenId::new("\u{20}").expect("a space is printable")), Key::Audit(0))
     }
 
-    /// The key that these bytes are, or `None` if they are no key.
+    /// Decodes a key. Returns `None` if the bytes are not a valid key.
     pub fn from_bytes(bytes: &[u8]) -> Option<Key> {
         let (tag, rest) = bytes.split_first()?;
         let mut rest = Reader(rest);
@@ -411,7 +414,7 @@ impl Key {
     }
 }
 
-/// Not after any group's name.
+/// A lower bound for the names of node groups.
 fn first_group_name() -> NodeGroup {
     NodeGroup::new("\u{20}").expect("a space is printable")
 }
@@ -449,7 +452,8 @@ impl<'a> Reader<'a> {
         Some(u64::from_be_bytes(*bytes))
     }
 
-    /// A time that this version can show, so that a key has one spelling.
+    /// Reads a timestamp. Values above [`Timestamp::MAX`] are invalid, so that each key has exactly one
+    /// encoding.
     fn time(&mut self) -> Option<Timestamp> {
         let ms = self.number()?;
         (ms <= Timestamp::MAX.as_millis()).then(|| Timestamp::from_millis(ms))

@@ -1,9 +1,10 @@
-//! A map by [`Key`] that is walked in the order of keys. The tables that every job touches have maps of their own, which
-//! compare numbers: in one tree of whole keys a job cost four hundred comparisons, a third of all that `apply` did.
+//! A map keyed by [`Key`] that iterates in key order. The tables that every job touches have their own maps,
+//! which compare numbers. With a single B-tree of whole keys, each job cost four hundred comparisons, a third
+//! of the work of `apply`.
 //!
-//! Task keys are texts and hardly ever walked, so they are found by their hash, and put in order only for whoever walks
-//! them. Hashing ids as well is no faster: they mostly ascend, so the way to the next one is in the cache, and a hash goes somewhere
-//! else each time.
+//! Task keys are strings and are rarely iterated, so they are in a hash map and are sorted only on demand.
+//! Hashing ids too would not be faster: ids mostly ascend, so the path to the next one is in the CPU cache,
+//! whereas each hash lookup goes to a different location.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map;
@@ -20,12 +21,13 @@ use crate::domain::{JobId, NodeGroup, RunId, TaskId, Timestamp};
 #[derive(Debug)]
 pub(super) struct KeyMap<V> {
     jobs: ById<JobId, V>,
-    /// By the group first, so that names are compared once; so the finished.
+    /// Keyed by node group first, like `finished`, so that group names are compared only once.
     task_keys: BTreeMap<NodeGroup, Tasks<V>>,
     live: ById<RunId, V>,
     ledger: ById<RunId, V>,
     finished: BTreeMap<NodeGroup, BTreeMap<Finished, V>>,
-    /// What is before the jobs, before the live runs, before the ledger, and after all of the above.
+    /// The other tables, in four maps by key order: before the jobs, before the active runs, before the run
+    /// history, and after it.
     others: [BTreeMap<Key, V>; 4],
 }
 
@@ -35,19 +37,21 @@ type Finished = (Timestamp, RunId);
 #[derive(Debug)]
 struct Tasks<V> {
     by_id: IndexMap<TaskId, V, RandomState>,
-    /// There was none before the first, nor after the last: most of what is looked for is new, and sorts after all others, and
-    /// most of what goes sorts before them.
+    /// Inclusive bounds of the keys in `by_id`. They let most operations skip the map: a looked-up key is
+    /// usually new and sorts after all others, and a purged key usually sorts before them.
     ends: Option<(TaskId, TaskId)>,
-    /// A few that are before the first all the same, and came later. One of them alone would make whoever forgets old ones look
-    /// through all that are new.
+    /// A few keys that were inserted later but sort before the lower bound. If even one of them widened the
+    /// bounds, purging old keys would have to scan all new ones.
     early: BTreeMap<TaskId, V>,
     is_settled: bool,
 }
 
-/// When there are so many, the first half of them becomes early ones: some that are old may have come before all new ones.
+/// When `by_id` first reaches this size, its lower half moves to `early`, because some old keys may have been
+/// inserted before all new ones.
 const SETTLED_AT: usize = if cfg!(test) { 6 } else { 1_024 };
 
-/// Where there are more of them, ids come in no order, or too many old ones go one by one. Tests are to see it often.
+/// The maximum size of `early`, beyond which it is merged into `by_id`. It is exceeded if task ids arrive in
+/// no order, or if many old keys are deleted one by one. It is small in tests so that they reach it often.
 const EARLY_MAX: usize = if cfg!(test) { 4 } else { 4_096 };
 
 impl<V> Default for Tasks<V> {
@@ -106,21 +110,21 @@ impl<V> Tasks<V> {
         self.by_id.extend(early);
     }
 
-    /// What is within a range, in order.
+    /// Iterates over a range in order.
     fn within(&self, range: Range<TaskId>) -> InOrder<'_, V> {
         let early = walk(&self.early, Some(range.clone()).filter(is_some));
         let sorted = Vec::new().into_iter();
         InOrder { tasks: self, range, early, first: None, sorted, rest: None, together: SORTED_TOGETHER }
     }
 
-    /// The same in no order, which takes no sorting.
+    /// Iterates over a range in arbitrary order, which needs no sorting.
     fn unsorted(&self, range: Range<TaskId>) -> impl Iterator<Item = (&TaskId, &V)> {
         let early = walk(&self.early, Some(range.clone()).filter(is_some));
         let others = (!self.is_outside(&range)).then_some(&self.by_id).into_iter().flatten();
         early.chain(others.filter(move |(task, _)| range.contains(*task)))
     }
 
-    /// Whether all but the early ones lies before the range, or after it.
+    /// Whether all keys except the early ones are before or after the range.
     fn is_outside(&self, (from, to): &Range<TaskId>) -> bool {
         self.ends.as_ref().is_none_or(|(first, last)| {
             matches!(to, Bound::Included(to) | Bound::Excluded(to) if to < first)
@@ -129,26 +133,27 @@ impl<V> Tasks<V> {
     }
 }
 
-/// So many task keys are put in order at first. Tests are to see it often.
+/// The number of task keys in the first sorted batch. It is small in tests so that they need several batches.
 const SORTED_TOGETHER: usize = if cfg!(test) { 3 } else { 1_024 };
 
-/// The task keys of a range. Most who walk them look at the first one only, or at a small part, and there are tens of thousands to
-/// put in order: so that happens as far as somebody walks.
+/// Iterates over a range of task keys, sorting lazily in batches. There can be tens of thousands of keys, and
+/// most callers need only the first one or a small part.
 struct InOrder<'a, V> {
     tasks: &'a Tasks<V>,
     range: Range<TaskId>,
     early: Walk<'a, TaskId, V>,
-    /// The first of all, if it was given before the others were looked for.
+    /// The smallest key, if it was returned before the other keys were collected.
     first: Option<&'a TaskId>,
     sorted: std::vec::IntoIter<(&'a TaskId, &'a V)>,
-    /// What comes after that; none before somebody wants it.
+    /// The keys that come after `sorted`. `None` until they are needed.
     rest: Option<Vec<(&'a TaskId, &'a V)>>,
-    /// So many of them are sorted next. It grows, since each time all are looked at, and a layer that is written is walked to its end.
+    /// The size of the next batch to sort. It grows, because each batch examines all remaining keys and a
+    /// flush iterates to the end.
     together: usize,
 }
 
 impl<'a, V> InOrder<'a, V> {
-    /// What was not given yet, and is not sorted.
+    /// Returns the keys that have been neither returned nor sorted yet.
     fn rest(&mut self) -> &mut Vec<(&'a TaskId, &'a V)> {
         let InOrder { tasks, range: (from, to), first, rest, .. } = self;
         rest.get_or_insert_with(|| {
@@ -171,7 +176,7 @@ impl<'a, V> Iterator for InOrder<'a, V> {
         }
         if self.rest.is_none() && self.first.is_none() {
             let (first, _) = self.tasks.ends.as_ref().filter(|_| !self.tasks.is_outside(&self.range))?;
-            // It may have gone since.
+            // The key at the lower bound may have been removed.
             if (self.range.0.as_ref(), self.range.1.as_ref()).contains(first)
                 && let Some((_, first, value)) = self.tasks.by_id.get_full(first)
             {
@@ -183,7 +188,7 @@ impl<'a, V> Iterator for InOrder<'a, V> {
         self.together = together.saturating_mul(8);
         let rest = self.rest();
         let mut next = std::mem::take(rest);
-        // Ids that ascend are in order as they came.
+        // Task ids that were inserted in ascending order are already sorted.
         if next.len() > together && !next.is_sorted_by_key(|(task, _)| *task) {
             next.select_nth_unstable_by_key(together, |(task, _)| *task);
             *rest = next.split_off(together);
@@ -234,7 +239,7 @@ impl<V> KeyMap<V> {
         self.len() == 0
     }
 
-    /// How many keys of the table with this tag it has.
+    /// The number of keys of the table with this tag.
     pub(super) fn len_of(&self, table: u8) -> usize {
         match table {
             tag::JOB => self.jobs.len(),
@@ -257,7 +262,7 @@ impl<V> KeyMap<V> {
         }
     }
 
-    /// What is under the key becomes what `new` makes of it, or goes.
+    /// Replaces the value under `key` with the result of `new`. `None` removes the entry.
     pub(super) fn replace(&mut self, key: Key, new: impl FnOnce(Option<&V>) -> Option<V>) {
         match key {
             Key::Job(job) => self.jobs.replace(job, new),
@@ -271,12 +276,12 @@ impl<V> KeyMap<V> {
         }
     }
 
-    /// All of it, in order.
+    /// Iterates over all entries in key order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Key, &V)> {
         self.range(Bound::Unbounded, &Key::end())
     }
 
-    /// What is from `from` up to but without `to`, in order.
+    /// Iterates in key order from `from` up to, but excluding, `to`.
     pub(super) fn range<'a>(
         &'a self,
         from: Bound<&Key>,
@@ -304,7 +309,7 @@ impl<V> KeyMap<V> {
             .chain(last)
     }
 
-    /// Whether `is` holds for anything from `from` up to but without `to`.
+    /// Whether `predicate` is true for any value in the range `from..to`.
     pub(super) fn any(&self, from: &Key, to: &Key, is: impl Fn(&V) -> bool) -> bool {
         if (from.tag(), to.tag()) != (tag::TASK_KEY, tag::TASK_KEY) {
             return self.range(Bound::Included(from), to).any(|(_, value)| is(value));
@@ -315,7 +320,7 @@ impl<V> KeyMap<V> {
                 .any(|(_, range, tasks)| tasks.unsorted(range).any(|(_, value)| is(value)))
     }
 
-    /// A node group's task keys from one up to but without another, in no order.
+    /// Iterates over a node group's task keys in the range `from..to`, in arbitrary order.
     pub(super) fn tasks_of<'a>(
         &'a self,
         group: &NodeGroup,
@@ -326,7 +331,7 @@ impl<V> KeyMap<V> {
         self.task_keys.get(group).map(|tasks| tasks.unsorted(range)).into_iter().flatten()
     }
 
-    /// Of each node group a task id that none is after.
+    /// Returns an upper bound for the task ids of each node group.
     pub(super) fn last_task_ids(&self) -> impl Iterator<Item = (&NodeGroup, &TaskId)> {
         self.task_keys.iter().filter_map(|(group, tasks)| Some((group, &tasks.ends.as_ref()?.1)))
     }
@@ -365,7 +370,8 @@ fn whole_task_key(key: &Key) -> Option<(NodeGroup, TaskId)> {
     if let Key::TaskKey(group, task) = key { Some((group.clone(), task.clone())) } else { None }
 }
 
-/// The groups of a table that has them first, each with its part of the range.
+/// For a table that is keyed by node group first, returns each group in the range together with its part of
+/// the range.
 fn groups_within<'a, K: Clone, T>(
     table: &'a BTreeMap<NodeGroup, T>,
     range: Option<Range<(NodeGroup, K)>>,
@@ -386,7 +392,7 @@ fn groups_within<'a, K: Clone, T>(
     })
 }
 
-/// Which of [`KeyMap::others`] a key belongs to.
+/// Returns the index of the map in [`KeyMap::others`] that holds the key.
 fn other(key: &Key) -> usize {
     match key.tag() {
         ..tag::JOB => 0,
@@ -408,7 +414,8 @@ fn in_hash<K, V>(place: index_map::Entry<'_, K, V>, new: impl FnOnce(Option<&V>)
     }
 }
 
-/// The part of a range of keys that is in one table, by what its map has for a key.
+/// Returns the part of a key range that lies in one table, converted by `id` to the key type of that table's
+/// map.
 fn within<K: Ord>(
     from: Bound<&Key>,
     to: &Key,
@@ -433,7 +440,7 @@ fn within<K: Ord>(
     Some((first, last)).filter(is_some)
 }
 
-/// Whether the range ends after its start; a tree panics over one that does not.
+/// Whether the range is not inverted or empty. `BTreeMap::range` panics on an inverted range.
 fn is_some<K: Ord>((from, to): &Range<K>) -> bool {
     match (from, to) {
         (Bound::Included(from), Bound::Included(to)) => from <= to,
@@ -464,7 +471,7 @@ mod tests {
     use super::*;
 
     fn task(number: u8) -> TaskId {
-        TaskId::new(format!("t{number:02}")).expect("it is short")
+        TaskId::new(format!("t{number:02}")).expect("the task id is valid")
     }
 
     fn end() -> impl Strategy<Value = Bound<u8>> {

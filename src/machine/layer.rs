@@ -1,7 +1,8 @@
-//! Rows that changed since the disk was last written, typed and ordered.
+//! The write buffer: the rows that changed since the last flush to disk, decoded and in key order.
 //!
-//! Changes gather in the active layer; it is sealed, written to disk as one batch, and dropped. A row that changes often
-//! is written once, and one that is born and dies within a layer never: most live runs are.
+//! Changes accumulate in the active buffer, which is then sealed, flushed as one batch and dropped. A row
+//! that changes often is written once. A row that is created and deleted within one buffer is never written,
+//! which is the case for most active runs.
 
 use std::ops::Bound;
 use std::sync::OnceLock;
@@ -17,29 +18,30 @@ use super::row::Row;
 use crate::domain::{NodeGroup, TaskId};
 use crate::planted::{self, Bug};
 
-/// A set of changes: a row, or its absence.
+/// A set of changes. Each change stores or deletes a row.
 #[derive(Debug, Default)]
 pub struct Layer {
     rows: KeyMap<Slot>,
-    /// What went in ranges, below this layer and in it before. What is in `rows` came later.
+    /// Range deletions. They apply to older buffers and the disk; the entries in `rows` are newer and take
+    /// precedence.
     cleared: Cleared,
-    /// The index of the last entry whose changes are in here.
+    /// The index of the last log entry whose changes are in this buffer.
     last_index: u64,
-    /// A rough size in memory and on disk.
+    /// The approximate size in memory and on disk.
     bytes: usize,
-    /// How many rows are no changes.
+    /// The number of entries in `rows` that are cached reads rather than changes.
     kept: usize,
-    /// What its changes tell of jobs, once somebody wanted to know.
+    /// The secondary index keys of the changed jobs, computed on first use.
     signs: OnceLock<Signs>,
 }
 
 #[derive(Clone, Debug)]
 enum Slot {
-    /// Its key was never used before this layer.
+    /// A new row whose key exists neither in an older buffer nor on disk.
     Born(Row),
     Changed(Row),
     Deleted,
-    /// As the disk has it: what was read once is often needed again soon.
+    /// An unchanged row read from disk. It is cached because a row that was read is often needed again soon.
     Kept(Row),
 }
 
@@ -60,11 +62,11 @@ impl Slot {
     }
 }
 
-/// What a row costs beside its variable parts; a guess that need only be of the right order.
+/// The estimated size of a row without its variable-length parts. Only the order of magnitude matters.
 const ROW_BYTES: usize = 160;
 
 impl Layer {
-    /// For tests of what takes layers to disk.
+    /// Builds a buffer from changes, for tests of the code that flushes buffers.
     #[cfg(all(test, feature = "server"))]
     pub(crate) fn of(last_index: u64, changes: impl Iterator<Item = (Key, Option<Row>)>) -> Layer {
         let mut layer = Layer::default();
@@ -72,7 +74,7 @@ impl Layer {
         layer
     }
 
-    /// The same with ranges that went before the changes came.
+    /// Adds range deletions that precede the buffer's changes.
     #[cfg(all(test, feature = "server"))]
     pub(crate) fn with_cleared(mut self, ranges: impl IntoIterator<Item = (Key, Key)>) -> Layer {
         ranges.into_iter().for_each(|(from, to)| self.cleared.add(from, to));
@@ -83,42 +85,43 @@ impl Layer {
         self.rows.is_empty() && self.cleared.is_empty()
     }
 
-    /// How many rows changed.
+    /// The number of changed rows.
     pub fn len(&self) -> usize {
         self.rows.len() - self.kept
     }
 
-    /// How many rows it has in memory, with those that did not change.
+    /// The number of rows in memory, including cached ones.
     pub(super) fn rows(&self) -> usize {
         self.rows.len()
     }
 
-    /// How many rows of the table with this tag it has, with those that did not change.
+    /// The number of rows of the table with this tag, including cached ones.
     pub fn len_of(&self, table: u8) -> usize {
         self.rows.len_of(table)
     }
 
-    /// Roughly how many bytes it holds.
+    /// The approximate size in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// It may be written to disk once the log is durable up to here.
+    /// The log index up to which the log must be durable before this buffer may be flushed.
     pub fn last_index(&self) -> u64 {
         self.last_index
     }
 
-    /// The ranges of keys of which the disk has nothing before the changes come, each up to but without the second key.
+    /// The half-open ranges of encoded keys to delete from disk before the changes are written.
     pub fn cleared(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + '_ {
         self.cleared.iter().map(|(from, to)| (from.to_bytes(), to.to_bytes()))
     }
 
-    /// Whether there are rows of a range that the disk has not, or not so.
+    /// Whether the buffer creates or changes any row in the range.
     pub(super) fn adds_some(&self, from: &Key, to: &Key) -> bool {
         self.rows.any(from, to, Slot::adds)
     }
 
-    /// Which these are among a node group's task keys, in no order.
+    /// Returns the task ids of a node group's task keys in the range that the buffer creates or changes, in
+    /// no particular order.
     pub(super) fn added_tasks<'a>(
         &'a self,
         group: &NodeGroup,
@@ -128,18 +131,19 @@ impl Layer {
         self.rows.tasks_of(group, from, to).filter(|(_, slot)| slot.adds()).map(|(task, _)| task)
     }
 
-    /// What went in ranges.
+    /// The range deletions.
     pub(super) fn ranges(&self) -> &Cleared {
         &self.cleared
     }
 
-    /// The changes in the order of their keys, as the disk stores them: `None` deletes.
+    /// Returns the encoded changes in key order. `None` deletes the row.
     pub fn encoded(&self) -> impl Iterator<Item = (Vec<u8>, Option<Bytes>)> + '_ {
         self.written().map(|(key, row)| (key.to_bytes(), row.map(codec::encode_row)))
     }
 
-    /// The same, one at a time into memory that is used again, until `tell` fails. What the changes tell of jobs is found on the
-    /// way: a second walk would have to fetch each row into the processor's cache again.
+    /// Like [`WriteBuffer::encoded`], but passes each change to `visit` in a reused buffer and stops when
+    /// `visit` fails. It also computes the secondary index keys, because a second pass would load each row
+    /// into the CPU cache again.
     pub fn each_encoded<E>(
         &self,
         mut tell: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), E>,
@@ -169,17 +173,17 @@ impl Layer {
         changes.map(|(key, slot)| (key, slot.row())).filter(|(key, row)| is_written(key, *row))
     }
 
-    /// What the changes tell of jobs, for lists of them.
+    /// The secondary index keys of the changed jobs, which job listings use.
     pub(super) fn signs(&self) -> &Signs {
         self.signs.get_or_init(|| Signs::of(self))
     }
 
-    /// The last task id of each node group whose task key it knows.
+    /// Returns the greatest task id of each node group among the buffer's task keys.
     pub(super) fn last_task_ids(&self) -> impl Iterator<Item = (&NodeGroup, &TaskId)> {
         self.rows.last_task_ids()
     }
 
-    /// `None`: this layer does not know. `Some(None)`: deleted.
+    /// Returns `None` if the buffer has no entry for the key, and `Some(None)` if the row is deleted.
     pub(super) fn get(&self, key: &Key) -> Option<Option<&Row>> {
         match self.rows.get(key) {
             Some(slot) => Some(slot.row()),
@@ -195,7 +199,7 @@ impl Layer {
         self.rows.range(from, to).map(|(key, slot)| (key, slot.row()))
     }
 
-    /// `is_new` says that nothing below this layer has the key.
+    /// Stores or deletes a row. `is_new` means that the key exists neither in an older buffer nor on disk.
     pub(super) fn put(&mut self, index: u64, key: Key, row: Option<Row>, is_new: bool) {
         self.last_index = index;
         self.signs.take();
@@ -214,17 +218,17 @@ impl Layer {
         });
     }
 
-    /// Nothing is left from `from` up to but without `to`.
+    /// Deletes all rows in the range `from..to`.
     pub(super) fn clear(&mut self, index: u64, from: Key, to: Key) {
         let own: Vec<Key> = self.rows.range(Bound::Included(&from), &to).map(|(key, _)| key).collect();
-        // Each may have been the only change of its key, so nothing need be written of it.
+        // The range deletion covers these keys, so they need no tombstones of their own.
         own.into_iter().for_each(|key| self.put(index, key, None, true));
         (self.last_index, self.bytes) = (index, self.bytes + ROW_BYTES);
         self.signs.take();
         self.cleared.add(from, to);
     }
 
-    /// The changes so far, for whoever reads them while more come.
+    /// Returns a copy of the changes so far, for a reader that runs while further changes are applied.
     pub(super) fn changes(&self) -> Layer {
         let cleared = self.cleared.clone();
         let mut copy = Layer { cleared, last_index: self.last_index, ..Layer::default() };
@@ -234,7 +238,7 @@ impl Layer {
         copy
     }
 
-    /// Keeps a row that no layer has, as it was read from disk.
+    /// Caches a row that was read from disk and is in no write buffer.
     pub(super) fn keep(&mut self, key: Key, row: Row) {
         let slot = Slot::Kept(row);
         self.bytes += cost(&slot);
@@ -247,7 +251,7 @@ fn cost(slot: &Slot) -> usize {
     ROW_BYTES + slot.row().map_or(0, payload_bytes)
 }
 
-/// All are, but for a bug.
+/// Always true, unless a planted bug is enabled.
 fn is_written(key: &Key, row: Option<&Row>) -> bool {
     let is_answer = matches!(key, Key::Request(_) | Key::Answer(..));
     let executes = matches!(row, Some(Row::Live(live)) if live.execution().is_some());
@@ -257,7 +261,7 @@ fn is_written(key: &Key, row: Option<&Row>) -> bool {
         || is_feedback && planted::is(Bug::FeedbackNotFlushed))
 }
 
-/// The parts of a row that can be large.
+/// Returns the size of the parts of a row that can be large.
 fn payload_bytes(row: &Row) -> usize {
     match row {
         Row::Job(job) => job.spec.payload.len(),

@@ -1,32 +1,36 @@
-//! The feature level: which changes in what `apply` does, and in what the log and the tables hold, are switched on.
+//! Feature levels, which enable changes to the behaviour of `apply` and to the contents of the log and the
+//! tables.
 //!
-//! While a cluster is upgraded, nodes of two releases apply the same log and compare digests. So what a release adds hangs on a
-//! level, which is a row like any other: every node switches it on at the same entry. A new cluster begins at the highest that all of
-//! its nodes know; after an upgrade an operator raises it when no node will go back (docs/operations/cluster.md). It never falls.
+//! During a rolling upgrade, nodes of two releases apply the same log and compare digests. Everything that a
+//! release adds is therefore gated by a level. The level is replicated state, so every node enables it at the
+//! same log entry. A new cluster starts at the highest level that all of its nodes support. After an upgrade,
+//! an operator raises the level once no node will be rolled back (docs/operations/cluster.md). The level
+//! never decreases.
 //!
-//! | level | since it | what it switches on |
-//! |---|---|---|
-//! | 1 | the first release | |
-//! | 2 | data directories of format 2 | `Once`: acts that carry no key of their own are done once, whoever leads |
-//! | 3 | the release with tokens | `SetToken`: who may call is in the log |
-//! | 4 | the release with an audit | `By`: who wanted an act is in the log, and `Note` what no other command does; the limits of the audit; who submitted a job, and its secret params; alarms that the first release does not know |
-//! | 5 | the release that forgets in ranges | `Expire` takes jobs away together that lie side by side |
-//! | 6 | the release whose leader looks for what is old | `Forget`: replicas do not read the jobs that they forget |
-//! | 7 | the release with extension blocks | Extension blocks in commands and rows; `Guarded`: scope checks; the alarm `token_expiry`; `Dismiss`, the dead-run table and queued retries; unchanged and audited replacements |
+//! | Level | Enables |
+//! |---|---|
+//! | 1 | The behaviour of the first release |
+//! | 2 | `Deduplicated`: commands without a key of their own are applied once, even across leader changes. Introduced with data directory format 2 |
+//! | 3 | `SetToken`: API tokens are replicated |
+//! | 4 | `Audited` and `Note`: the audit log and its limits; the submitter and secret params of a job; alarm rules that the first release does not know |
+//! | 5 | `Expire` purges adjacent jobs with range deletions |
+//! | 6 | `Purge`: the leader looks up expired jobs, so replicas do not read the jobs that they purge |
+//! | 7 | Extension blocks in commands and rows; `Guarded`: scope checks; the alarm `token_expiry`; `Dismiss`, the dead-run table and queued retries; unchanged and audited replacements |
 
-/// The level of a cluster that the first release made, and where every log begins.
+/// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
-/// `Command::Once` may be in the log.
+/// `Command::Deduplicated` may be in the log.
 pub const ONCE: u32 = 2;
 /// `Command::SetToken` may be in the log.
 pub const TOKENS: u32 = 3;
-/// `Command::By` and `Command::Note` may be in the log, the limits of the audit, who submitted a job, and its secret params.
+/// `Command::Audited`, `Command::Note`, the audit limits, and the submitter and secret params of a job may be
+/// in the log.
 pub const AUDIT: u32 = 4;
-/// `Expire` forgets jobs in ranges.
+/// `Expire` purges jobs with range deletions.
 pub const TOGETHER: u32 = 5;
-/// `Command::Forget` may be in the log.
+/// `Command::Purge` may be in the log.
 pub const FORGET: u32 = 6;
 /// Commands and rows may carry extension blocks.
 pub const EXTENSIONS: u32 = 7;
-/// The highest that this release knows.
+/// The highest level that this release supports.
 pub const NEWEST: u32 = 7;

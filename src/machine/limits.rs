@@ -1,4 +1,6 @@
-//! The replicated limits: what changes the outcome of `apply` lives in the tables and changes by a command.
+//! The limits of the state machine: constants that bound commands and rows, and the replicated [`Limits`]
+//! that operators can change. A setting that affects the result of `apply` must be stored in the tables and
+//! changed by a command.
 
 use std::hash::{Hash, Hasher};
 
@@ -9,120 +11,136 @@ use super::level;
 use crate::domain::extension::Extension;
 use crate::domain::{FieldError, Millis};
 
-/// Due runs that ripen in one entry; 100,000 due in one second take 25 entries.
+/// The maximum number of runs that become ready in one log entry. 100,000 runs that are due in the same
+/// second take 25 entries.
 pub const RIPEN_MAX: usize = 4096;
-/// Also the runs that one `Dispatch` may start.
+/// The maximum concurrency is also the maximum number of runs that one `Dispatch` may start.
 pub use crate::domain::limits::CAPACITY_MAX;
-/// Jobs in one `Submit`.
+/// The maximum number of jobs in one `Submit`.
 pub const SUBMIT_JOBS_MAX: usize = 10_000;
-/// Jobs in one `Plan`.
+/// The maximum number of jobs in one `Plan`.
 pub const PLAN_JOBS_MAX: usize = 512;
-/// Look-ahead instants kept for one job.
+/// The maximum number of future occurrences that are planned for one job.
 pub const PLAN_AHEAD_MAX: usize = 1100;
-/// A job with fewer planned instants than this needs a plan.
+/// A cron job with fewer planned occurrences than this needs a new plan.
 pub const PLAN_AHEAD_MIN: usize = 4;
-/// Live runs of one job whose cycles may overlap; further instants are skipped.
+/// The maximum number of active runs of a job whose cycles may overlap. Further occurrences are skipped.
 pub const LIVE_RUNS_MAX: u32 = 1024;
-/// Runs among which a retry looks for the last dead one.
+/// The number of most recent runs that a retry searches for a job's last dead run.
 pub const LAST_RUNS_SEEN: u64 = 256;
-/// Ended attempts that a run remembers; older ones are counted only.
+/// The number of finished attempts that a run stores. Older attempts are only counted.
 pub const ATTEMPTS_KEPT: usize = 16;
-/// Characters of the reason that somebody gives for an act.
+/// The maximum length of the reason given for an operation, in characters.
 pub const REASON_CHARS_MAX: usize = 256;
-/// Lines about a job itself that its log keeps; the oldest go first, since a job may live for ever.
+/// The maximum number of job log lines about a job itself. The oldest lines are dropped, because a periodic
+/// job may be active forever.
 pub const JOB_LINES_MAX: usize = 100;
-/// Answers that a client session remembers.
+/// The number of replies that a client session stores for deduplication.
 pub const CLIENT_WINDOW: u64 = 1024;
-/// Rows that one `Expire` may remove.
+/// The maximum number of rows that one `Expire` may remove.
 pub const EXPIRE_MAX: usize = 1024;
-/// Runs that it may forget where they go together, which takes a millisecond or two.
+/// The maximum number of runs that one `Expire` may purge with range deletions, which takes a millisecond or
+/// two.
 pub const EXPIRE_TOGETHER_MAX: usize = 2 * EXPIRE_MAX;
-/// Runs that one `Forget` may forget: more than end while one is searched for and agreed on.
+/// The maximum number of runs that one `Purge` may purge. It exceeds the number of runs that finish while a
+/// `Purge` is prepared and committed.
 pub const FORGET_MAX: usize = 16 * EXPIRE_MAX;
-/// Fewer rows that lie side by side go one by one. Tests are to see ranges often.
+/// The minimum number of adjacent rows for a range deletion; fewer rows are deleted individually. It is small
+/// in tests so that they use ranges often.
 pub(super) const TOGETHER_MIN: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 32 };
 
-/// Feedback that one command may be about.
+/// The maximum number of feedback items in one command.
 pub const FEEDBACK_BATCH_MAX: usize = 1024;
-/// What is kept of what a failed feedback handler said, in bytes.
+/// The maximum stored length of a feedback handler's error, in bytes.
 pub const HANDLER_ERROR_BYTES_MAX: usize = 1024;
-/// How long feedback waits after its first failed try; each further one doubles it.
+/// The delay after the first failed delivery of feedback. It doubles with each further failure.
 pub const FEEDBACK_DELAY_FIRST: Millis = Millis::from_secs(1);
+/// The maximum delay between two delivery attempts of feedback.
 pub const FEEDBACK_DELAY_MAX: Millis = Millis::from_secs(600);
-/// Subjects of one rule that have a row; the oldest recovered one makes room for a new one.
+/// The maximum number of stored alarms per rule. The oldest recovered alarm is evicted to make room for a new
+/// one.
 pub const ALARM_SUBJECTS_MAX: usize = 1000;
-/// Changes of alarms in one command.
+/// The maximum number of alarm changes in one command.
 pub const ALARM_CHANGES_MAX: usize = 256;
-/// Targets of which an alarm remembers what they were told.
+/// The maximum number of targets whose last notification an alarm records.
 pub const ALARM_TARGETS_MAX: usize = 32;
-/// How long a recovered alarm is kept.
+/// How long a recovered alarm is retained.
 pub const ALARM_KEPT: Millis = Millis::from_secs(7 * 24 * 3600);
-/// How long after its end an alarm is told to a target that heard nothing of its beginning.
+/// How long after its recovery an alarm is still reported to a target that was not notified when it was
+/// raised.
 pub const ALARM_TOLD_WITHIN: Millis = Millis::from_secs(3600);
-/// What people may write about an alarm, in bytes.
+/// The maximum length of an alarm's text, in bytes.
 pub const ALARM_TEXT_BYTES_MAX: usize = 512;
 
-/// What operators may change at run time, for the whole cluster, in the log.
+/// The cluster-wide limits that operators can change at run time. Changes go through the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// A run that is reclaimed more often is dead: a job that kills its TaskTrackers must end.
+    /// A run that is reclaimed more often than this becomes dead, so that a job that crashes its TaskTrackers
+    /// eventually stops.
     pub reclaims_max: u32,
-    /// How long a stand-alone request id is remembered.
+    /// How long a request id is remembered for deduplication.
     pub request_window: Millis,
-    /// How long a finished run is kept.
+    /// How long a finished run is retained.
     pub finished_kept: Millis,
-    /// How many finished runs are kept in a node group.
+    /// The maximum number of finished runs retained per node group.
     pub finished_runs_max: u64,
-    /// How long an offline TaskTracker is shown.
+    /// How long an offline TaskTracker stays listed.
     pub offline_kept: Millis,
-    /// How long an unused client session is kept.
+    /// How long an unused client session is retained.
     pub client_kept: Millis,
-    /// Biz log bytes of one execution, a line's end included; what comes later is counted and dropped.
+    /// The maximum biz log size of one execution in bytes, including line ends. Further lines are counted and
+    /// dropped.
     pub biz_log_bytes_max: u32,
-    /// How much feedback of a group of JobClients waits to be told, and how many dead letters it has; more is dropped
-    /// and counted.
+    /// The maximum number of pending feedback items per JobClient group, and also of its dead letters.
+    /// Further items are dropped and counted.
     pub feedback_max: u64,
-    /// How long feedback is kept.
+    /// How long feedback is retained.
     pub feedback_kept: Millis,
-    /// How many handlers may fail before feedback is a dead letter.
+    /// The number of handler failures after which feedback becomes a dead letter.
     pub feedback_tries_max: u32,
-    /// How long a written line of the job log is kept.
+    /// How long a stored line of the job log is retained.
     pub job_log_kept: Millis,
-    /// What all written lines of the job log may take, each with what it costs beside its text; the oldest go first.
+    /// The maximum total size of the stored job log lines, including the overhead per line. The oldest lines
+    /// are purged first.
     pub job_log_bytes_max: u64,
-    /// How long an event in the history of nodes is kept.
+    /// How long a node event (a node connected or disconnected) is retained.
     pub node_events_kept: Millis,
-    /// How many events the history of nodes keeps; the oldest go first.
+    /// The maximum number of retained node events. The oldest events are purged first.
     pub node_events_max: u64,
-    /// How long series are kept.
+    /// How long statistics are retained.
     pub stats_kept: Millis,
-    /// How many rows the series have at most: one a minute for each node group, TaskTracker and JobTracker.
+    /// The maximum number of statistics rows. There is one row per minute for each node group, TaskTracker
+    /// and JobTracker.
     pub stats_rows_max: u64,
-    /// How long a record of the audit is kept. From feature level 4 on, as [`Limits::added`] tells; so the next one.
+    /// How long an audit record is retained. This field and the following ones exist from feature level 4 on;
+    /// see [`Limits::added`].
     #[serde(skip, default = "audit_kept")]
     pub audit_kept: Millis,
-    /// How many records the audit keeps; the oldest go first.
+    /// The maximum number of retained audit records. The oldest records are purged first.
     #[serde(skip, default = "audit_max")]
     pub audit_max: u64,
-    /// How many jobs a second may be submitted for one node group; 0 is any number. Kept by the leader, as are the next two.
+    /// The rate limit for submissions to one node group, in jobs per second; 0 means unlimited. The leader
+    /// enforces it.
     #[serde(skip)]
     pub group_submits_max: u64,
-    /// How many jobs a second one token may submit; 0 is any number.
+    /// The rate limit for submissions with one token, in jobs per second; 0 means unlimited. The leader
+    /// enforces it.
     #[serde(skip)]
     pub token_submits_max: u64,
-    /// With so many runs that wait, a node group gets no more jobs; 0 is any number.
+    /// The backlog of runs at which a node group accepts no new jobs; 0 means unlimited. The leader enforces
+    /// it.
     #[serde(skip)]
     pub group_waiting_max: u64,
     #[serde(skip)]
     pub extension: LimitsExtension,
 }
 
-/// An auditor comes once a year.
+/// Long enough to cover a yearly audit.
 fn audit_kept() -> Millis {
     Millis::from_secs(400 * 24 * 3600)
 }
 
-/// Some hundred megabytes.
+/// This many records take a few hundred megabytes.
 fn audit_max() -> u64 {
     1_000_000
 }
@@ -156,7 +174,7 @@ impl Default for Limits {
     }
 }
 
-/// How the number of a limit is meant.
+/// The unit of a limit's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitUnit {
     Count,
@@ -164,177 +182,181 @@ pub enum LimitUnit {
     Millis,
 }
 
-/// One of the limits, for whoever shows or changes them by name.
+/// Describes one limit, for code that shows or changes limits by name.
 #[derive(Clone, Copy, Debug)]
 pub struct LimitField {
     pub name: &'static str,
     pub unit: LimitUnit,
-    /// What it bounds, for people.
+    /// A self-contained description for the manual and the CLI.
     pub meaning: &'static str,
     get: fn(&Limits) -> u64,
     set: fn(&mut Limits, u64),
 }
 
-/// All of them, in the order of [`Limits`].
+/// All limits, in the order of the fields of [`Limits`].
 pub const FIELDS: &[LimitField] = &[
     LimitField {
         name: "reclaims_max",
         unit: LimitUnit::Count,
-        meaning: "a run that is reclaimed more often is dead",
+        meaning: "how many times a run may be reclaimed; one more reclaim makes it dead",
         get: |limits| limits.reclaims_max.into(),
         set: |limits, value| limits.reclaims_max = u32::try_from(value).unwrap_or(u32::MAX),
     },
     LimitField {
         name: "request_window",
         unit: LimitUnit::Millis,
-        meaning: "how long a request id is remembered",
+        meaning: "how long a request id is remembered to deduplicate retries",
         get: |limits| limits.request_window.get(),
         set: |limits, value| limits.request_window = Millis::new(value),
     },
     LimitField {
         name: "finished_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long a finished run is kept",
+        meaning: "how long a finished run is retained",
         get: |limits| limits.finished_kept.get(),
         set: |limits, value| limits.finished_kept = Millis::new(value),
     },
     LimitField {
         name: "finished_runs_max",
         unit: LimitUnit::Count,
-        meaning: "how many finished runs are kept in a node group",
+        meaning: "maximum number of finished runs retained per node group; the oldest are purged first",
         get: |limits| limits.finished_runs_max,
         set: |limits, value| limits.finished_runs_max = value,
     },
     LimitField {
         name: "offline_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long an offline TaskTracker is shown",
+        meaning: "how long an offline TaskTracker stays listed",
         get: |limits| limits.offline_kept.get(),
         set: |limits, value| limits.offline_kept = Millis::new(value),
     },
     LimitField {
         name: "client_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long an unused client session is kept",
+        meaning: "how long an unused client session is retained",
         get: |limits| limits.client_kept.get(),
         set: |limits, value| limits.client_kept = Millis::new(value),
     },
     LimitField {
         name: "biz_log_bytes_max",
         unit: LimitUnit::Bytes,
-        meaning: "biz log bytes of one execution; what comes later is counted and dropped",
+        meaning: "maximum size of the log output of one execution; further lines are counted and dropped",
         get: |limits| limits.biz_log_bytes_max.into(),
         set: |limits, value| limits.biz_log_bytes_max = u32::try_from(value).unwrap_or(u32::MAX),
     },
     LimitField {
         name: "feedback_max",
         unit: LimitUnit::Count,
-        meaning: "how much feedback waits for a group of JobClients, and how many dead letters it has; more is dropped",
+        meaning: "maximum number of pending feedback items, and of dead letters, per JobClient group; \
+         the excess is dropped",
         get: |limits| limits.feedback_max,
         set: |limits, value| limits.feedback_max = value,
     },
     LimitField {
         name: "feedback_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long feedback is kept",
+        meaning: "how long unacknowledged feedback is retained",
         get: |limits| limits.feedback_kept.get(),
         set: |limits, value| limits.feedback_kept = Millis::new(value),
     },
     LimitField {
         name: "feedback_tries_max",
         unit: LimitUnit::Count,
-        meaning: "how many handlers may fail before feedback is a dead letter",
+        meaning: "number of handler failures after which feedback becomes a dead letter",
         get: |limits| limits.feedback_tries_max.into(),
         set: |limits, value| limits.feedback_tries_max = u32::try_from(value).unwrap_or(u32::MAX),
     },
     LimitField {
         name: "job_log_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long a written line of the job log is kept",
+        meaning: "how long a stored job log line is retained",
         get: |limits| limits.job_log_kept.get(),
         set: |limits, value| limits.job_log_kept = Millis::new(value),
     },
     LimitField {
         name: "job_log_bytes_max",
         unit: LimitUnit::Bytes,
-        meaning: "what all written lines of the job log may take; the oldest go first",
+        meaning: "maximum total size of the stored job log lines; the oldest are purged first",
         get: |limits| limits.job_log_bytes_max,
         set: |limits, value| limits.job_log_bytes_max = value,
     },
     LimitField {
         name: "node_events_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long an event in the history of nodes is kept",
+        meaning: "how long the record of a node connecting or disconnecting is retained",
         get: |limits| limits.node_events_kept.get(),
         set: |limits, value| limits.node_events_kept = Millis::new(value),
     },
     LimitField {
         name: "node_events_max",
         unit: LimitUnit::Count,
-        meaning: "how many events the history of nodes keeps; the oldest go first",
+        meaning: "maximum number of records of nodes connecting or disconnecting; the oldest are purged \
+         first",
         get: |limits| limits.node_events_max,
         set: |limits, value| limits.node_events_max = value,
     },
     LimitField {
         name: "stats_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long series are kept",
+        meaning: "how long per-minute statistics are retained",
         get: |limits| limits.stats_kept.get(),
         set: |limits, value| limits.stats_kept = Millis::new(value),
     },
     LimitField {
         name: "stats_rows_max",
         unit: LimitUnit::Count,
-        meaning: "how many rows the series have: one a minute for each node group, TaskTracker and JobTracker",
+        meaning: "maximum number of statistics rows; each node group, TaskTracker and JobTracker adds \
+         one per minute",
         get: |limits| limits.stats_rows_max,
         set: |limits, value| limits.stats_rows_max = value,
     },
     LimitField {
         name: "audit_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long a record of the audit is kept",
+        meaning: "how long an audit record is retained",
         get: |limits| limits.audit_kept.get(),
         set: |limits, value| limits.audit_kept = Millis::new(value),
     },
     LimitField {
         name: "audit_max",
         unit: LimitUnit::Count,
-        meaning: "how many records the audit keeps; the oldest go first",
+        meaning: "maximum number of audit records; the oldest are purged first",
         get: |limits| limits.audit_max,
         set: |limits, value| limits.audit_max = value,
     },
     LimitField {
         name: "group_submits_max",
         unit: LimitUnit::Count,
-        meaning: "how many jobs a second may be submitted for one node group; 0 is any number",
+        meaning: "rate limit for submissions to one node group, in jobs per second; 0 means unlimited",
         get: |limits| limits.group_submits_max,
         set: |limits, value| limits.group_submits_max = value,
     },
     LimitField {
         name: "token_submits_max",
         unit: LimitUnit::Count,
-        meaning: "how many jobs a second one token may submit; 0 is any number",
+        meaning: "rate limit for submissions with one API token, in jobs per second; 0 means unlimited",
         get: |limits| limits.token_submits_max,
         set: |limits, value| limits.token_submits_max = value,
     },
     LimitField {
         name: "group_waiting_max",
         unit: LimitUnit::Count,
-        meaning: "with so many runs that wait, a node group gets no more jobs; 0 is any number",
+        meaning: "number of waiting and ready runs at which a node group rejects new jobs; 0 means unlimited",
         get: |limits| limits.group_waiting_max,
         set: |limits, value| limits.group_waiting_max = value,
     },
     LimitField {
         name: "dead_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long a run in the dead queue is exempt from the limits of finished runs",
+        meaning: "how long a run in the dead queue is exempt from the retention limits for finished runs",
         get: |limits| limits.extension.dead_kept.get(),
         set: |limits, value| limits.extension.dead_kept = Millis::new(value),
     },
     LimitField {
         name: "dead_runs_max",
         unit: LimitUnit::Count,
-        meaning: "how many runs in a node group's dead queue are exempt from the limits of finished runs",
+        meaning: "how many runs in a node group's dead queue are exempt from the retention limits for \
+         finished runs",
         get: |limits| limits.extension.dead_runs_max,
         set: |limits, value| limits.extension.dead_runs_max = value,
     },
@@ -345,15 +367,18 @@ impl LimitField {
         (self.get)(limits)
     }
 
-    /// A value that is larger than the limit's type can hold becomes the largest, which [`Limits::check`] refuses.
+    /// Sets the limit. A value that does not fit the limit's type saturates at the type's maximum, which
+    /// [`Limits::check`] rejects.
     pub fn set(&self, limits: &mut Limits, value: u64) {
         (self.set)(limits, value);
     }
 }
 
 impl Limits {
+    /// Validates the limits. The error texts can become part of a stored reply, so they must not change.
+    ///
     /// # Errors
-    /// One violation for each limit that would break a promise.
+    /// Returns one error for each limit that would break a guarantee.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
         let mut wrong = Vec::new();
         if self.reclaims_max > 1000 {
@@ -378,7 +403,7 @@ impl Limits {
     }
 }
 
-/// What feature level 4 added, stored beside the rest.
+/// The limits that feature level 4 added. They are stored separately from the other limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct AddedLimits {
     audit_kept: Millis,
@@ -407,7 +432,8 @@ impl AddedLimits {
 }
 
 impl Limits {
-    /// None while all of it is as in a new cluster, so that the limits are what they were.
+    /// Returns the limits added by feature level 4, or `None` while they have their defaults, so that the
+    /// stored bytes stay unchanged.
     pub(super) fn added(&self) -> Option<AddedLimits> {
         let added = AddedLimits::of(self);
         (added != AddedLimits::default()).then_some(added)
@@ -424,13 +450,14 @@ impl Limits {
         }
     }
 
-    /// The lowest feature level that has them.
+    /// The lowest feature level that supports these values.
     pub fn level(&self) -> u32 {
         self.extension.level().max(if self.added().is_some() { level::AUDIT } else { level::FIRST })
     }
 }
 
-/// As it was derived, and what was added only where it is used: releases compare their digests.
+/// Hashes the original fields as the derived implementation did, and newer fields only if they are used,
+/// because different releases compare their digests.
 impl Hash for Limits {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.reclaims_max, self.request_window, self.finished_kept, self.finished_runs_max).hash(state);
@@ -456,13 +483,13 @@ mod tests {
         FIELDS.iter().for_each(|field| field.set(&mut changed, 999));
         let shown = format!("{changed:?}").replace("extension: ", "");
         for (place, field) in FIELDS.iter().enumerate() {
-            assert!(shown.contains(&format!("{}: ", field.name)), "{} is none of {shown}", field.name);
+            assert!(shown.contains(&format!("{}: ", field.name)), "{} is missing from {shown}", field.name);
             let mut limits = Limits::default();
             field.set(&mut limits, 1000 + place as u64);
             assert_eq!(field.get(&limits), 1000 + place as u64, "{}", field.name);
             let others = FIELDS.iter().filter(|other| other.name != field.name);
             others.for_each(|other| assert_eq!(other.get(&limits), other.get(&Limits::default())));
         }
-        assert_eq!(shown.matches(": ").count(), FIELDS.len(), "a limit has no field: {shown}");
+        assert_eq!(shown.matches(": ").count(), FIELDS.len(), "a limit is missing from FIELDS: {shown}");
     }
 }

@@ -1,8 +1,10 @@
-//! The replicated JobTracker as one pure function: `apply(index, entry) -> replies, effects`.
+//! The replicated state machine of the JobTracker, as one pure function:
+//! `apply(index, entry) -> replies, effects`.
 //!
-//! Same entries, same tables, on every replica and for ever. So there is no clock here, no randomness, no await, no
-//! unordered iteration, no leader flag, no cron, no time zone and no local configuration: time comes with the entry,
-//! ids come from the index, instants come from the leader's calendar by `Plan`.
+//! The same entries must produce the same tables on every replica and in every release. This module therefore
+//! uses no clock, randomness, `await`, unordered iteration, leader flag, cron evaluation, time zone or local
+//! configuration. The time comes from the entry, ids are derived from the log index, and scheduled times come
+//! from the leader's calendar in `Plan` commands.
 
 pub mod alarm;
 mod apply;
@@ -97,45 +99,48 @@ use digest::Digest;
 use row::{MetaRow, Row};
 use writes::Writes;
 
-/// Nothing happens at the last timestamp, so that it ends every range of what has happened.
+/// The upper limit of cluster time. It is below the maximum timestamp, so that the maximum is an exclusive
+/// upper bound for all events.
 const CLOCK_MAX: Timestamp = Timestamp::from_millis(Timestamp::MAX.as_millis() - 1);
 
-/// The tables, and the only way to change them.
+/// The tables, together with the only interface that changes them.
 #[derive(Debug)]
 pub struct Machine {
     tables: Tables,
     feed: Feed,
-    /// Empty, and as large as the largest command made it, so that the next one need not ask for memory.
+    /// The write set that every command reuses. It is empty between commands and keeps its capacity to avoid
+    /// allocations.
     writes: Writes,
 }
 
-/// What came of one entry.
+/// The result of applying one log entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     pub index: u64,
-    /// One for each command, in their order.
+    /// One reply per command, in command order.
     pub replies: Vec<Reply>,
     pub effects: Vec<Effect>,
 }
 
 impl Machine {
-    /// Opens what is on disk and rebuilds the indexes: as long as there are live runs.
+    /// Opens the tables on disk and rebuilds the in-memory indexes. The time this takes is proportional to
+    /// the number of active runs.
     ///
     /// # Errors
-    /// If the disk fails or holds what this version cannot read.
+    /// Fails if the disk fails or contains data that this version cannot read.
     pub fn open(base: Arc<dyn Base>) -> Result<Machine, BaseError> {
         let tables = Tables::open(base)?;
         let feed = Feed::since(tables.meta().applied);
         Ok(Machine { tables, feed, writes: Writes::default() })
     }
 
-    /// Applies one entry, its commands in their order, each as a whole.
+    /// Applies the commands of one log entry in order, each atomically.
     ///
     /// # Errors
-    /// Only storage can fail, and then the node must stop.
+    /// Fails only if storage fails. The node must then stop.
     ///
     /// # Panics
-    /// If `index` is not later than the last applied one.
+    /// Panics if `index` is not greater than the last applied index.
     pub fn apply(&mut self, index: u64, entry: &LogEntry) -> Result<Applied, BaseError> {
         self.advance(index);
         self.tables.rows.meta.now = self.tables.meta.now.max(entry.at.min(CLOCK_MAX));
@@ -153,7 +158,7 @@ impl Machine {
         Ok(applied)
     }
 
-    /// Takes over what one command changed, and keeps what it read.
+    /// Commits the writes of one command to the tables and caches the rows that it read from disk.
     fn take_over(
         &mut self,
         index: u64,
@@ -180,21 +185,21 @@ impl Machine {
         }
     }
 
-    /// Passes over an entry that is not the machine's: a blank one, or a change of membership.
+    /// Skips an entry that has no commands: a blank entry or a membership change.
     ///
     /// # Panics
-    /// If `index` is not later than the last applied one.
+    /// Panics if `index` is not greater than the last applied index.
     pub fn skip(&mut self, index: u64) {
         self.advance(index);
     }
 
     fn advance(&mut self, index: u64) {
         let MetaRow { applied, .. } = self.tables.meta;
-        assert!(index > applied, "entry {index} comes after {applied}, each is applied once");
+        assert!(index > applied, "entry {index} must come after the last applied entry {applied}");
         self.tables.rows.meta.applied = index;
     }
 
-    /// The job log's newest lines, in the order in which they came.
+    /// The newest lines of the job log, in the order in which they were written.
     pub fn feed(&self) -> &Feed {
         &self.feed
     }
@@ -212,23 +217,25 @@ impl Machine {
         self.tables.meta.now
     }
 
-    /// Which changes in what `apply` does are switched on: [`level`].
+    /// The feature level, which determines the enabled behaviour of `apply`. See [`level`].
     pub fn feature_level(&self) -> u32 {
         self.tables.meta.feature_level
     }
 
-    /// Equal on all replicas at an equal index.
+    /// The replica digest. It is equal on all replicas at the same log index.
     pub fn digest(&self) -> u64 {
         self.tables.meta.digest
     }
 
-    /// Stores consensus' own bytes with the rows that they belong to.
+    /// Stores opaque Raft metadata in the same write buffer as the rows that it describes.
     pub fn put_mark(&mut self, which: u8, bytes: Bytes) {
         self.tables.put_unindexed(self.tables.meta.applied, Key::Mark(which), Row::Mark(bytes));
     }
 
+    /// Reads metadata stored by [`StateMachine::put_raft_meta`].
+    ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn mark(&self, which: u8) -> Result<Option<Bytes>, BaseError> {
         match self.tables.get(&Key::Mark(which))? {
             Some(Row::Mark(bytes)) => Ok(Some(bytes)),
@@ -236,25 +243,25 @@ impl Machine {
         }
     }
 
-    /// Roughly how many bytes wait to be sealed.
+    /// The approximate size of the active write buffer.
     pub fn active_bytes(&self) -> usize {
         self.tables.active_bytes()
     }
 
-    /// How many layers are on their way to disk.
+    /// The number of sealed write buffers that have not been flushed yet.
     pub fn sealed_layers(&self) -> usize {
         self.tables.sealed_layers()
     }
 
-    /// Closes the active layer, so that it can be written to disk; `None` if nothing changed.
+    /// Seals the active write buffer so that it can be flushed. Returns `None` if nothing changed.
     pub fn seal(&mut self) -> Option<Arc<Layer>> {
         self.tables.seal()
     }
 
-    /// The oldest sealed layer is on disk.
+    /// Drops the oldest sealed write buffer after it was flushed to disk.
     ///
     /// # Panics
-    /// If it is another one.
+    /// Panics if `buffer` is not the oldest sealed buffer.
     pub fn flushed(&mut self, layer: &Arc<Layer>) {
         self.tables.flushed(layer);
     }

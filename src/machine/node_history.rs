@@ -1,5 +1,5 @@
-//! The history of nodes: who came and who went, and when. Written with the command that made it so, kept for a time and
-//! up to a number.
+//! The connection history of nodes: which node connected or disconnected, and when. Each event is written by
+//! the command that causes it. Events are retained up to an age and a count.
 
 use super::base::BaseError;
 use super::change::Change;
@@ -13,7 +13,8 @@ pub(super) fn write(change: &mut Change<'_>, event: NodeEventRow) {
     change.put_new(Key::NodeEvent(position), Row::NodeEvent(Box::new(event)));
 }
 
-/// Forgets the oldest events until the rest is young enough and not too many; false if there are more than `budget`.
+/// Purges the oldest events until none is older than `oldest_retained` and at most `events_max` remain.
+/// Returns false if it used up `budget` deletions.
 pub(super) fn forget_old(
     change: &mut Change<'_>,
     oldest_kept: Timestamp,
@@ -22,7 +23,8 @@ pub(super) fn forget_old(
 ) -> Result<bool, BaseError> {
     let (from, to) = (Key::NodeEvent(Position::MIN), Key::NodeEvent(Position::MAX));
     let is_old = |row: &Row| matches!(row, Row::NodeEvent(event) if event.at < oldest_kept);
-    // This is asked many times a second while runs are forgotten, and mostly the oldest one stays.
+    // Fast path: this runs many times per second while runs are being purged, and the oldest event usually
+    // stays.
     if *change.node_events() <= most && !change.scan(&from, &to, 1)?.iter().any(|(_, row)| is_old(row)) {
         return Ok(true);
     }

@@ -1,4 +1,5 @@
-//! What a restore would find to be of the past, told row by row, so that a person can look before anything is done.
+//! Finds, row by row, the runs and schedules in a snapshot that a restore would treat as missed, so that an
+//! operator can review them before restoring.
 
 use bytes::Bytes;
 
@@ -8,32 +9,32 @@ use super::key::{Key, tag};
 use super::row::{LiveState, Row};
 use crate::domain::{NodeGroup, RunId, Timestamp};
 
-/// Something that was under way at the snapshot, or has fallen due since.
+/// A run or schedule that was in flight when the snapshot was taken, or has become due since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Overdue {
-    /// Of a schedule, the job as a whole.
+    /// For a schedule, the id that stands for the whole job.
     pub run: RunId,
     pub node_group: NodeGroup,
     pub due: Timestamp,
     pub was: Was,
 }
 
-/// What it was at the snapshot.
+/// The state at the time of the snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Was {
     Executing,
     Ready,
-    /// For its time, or for a retry.
+    /// Waiting for its due time or for a retry.
     Waiting,
-    /// A periodic job whose next instant has passed.
+    /// A periodic job whose next scheduled time has passed.
     Scheduled,
 }
 
 impl Overdue {
-    /// What this row has of it, as of `now`.
+    /// Returns the overdue run or schedule in this encoded row as of `now`, if any.
     ///
     /// # Errors
-    /// If the row cannot be read.
+    /// Fails if the row cannot be decoded.
     pub fn of(key: &[u8], row: &[u8], now: Timestamp) -> Result<Option<Overdue>, BaseError> {
         if !matches!(key.first(), Some(&(tag::LIVE | tag::PERIODIC))) {
             return Ok(None);
@@ -55,7 +56,7 @@ impl Overdue {
                 let due = row.next_instant().filter(|next| *next <= now);
                 due.map(|due| Overdue { run, node_group, due, was: Was::Scheduled })
             }
-            _ => return Err(wrong("it is of another table".into())),
+            _ => return Err(wrong("the row belongs to a different table than its key".into())),
         })
     }
 }

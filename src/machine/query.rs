@@ -1,4 +1,4 @@
-//! Reads: runs, feedback and the job log, as the rows have them.
+//! Read queries for jobs, runs, feedback and the job log.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -16,20 +16,21 @@ use crate::domain::{
     BizLogLevel, ExecutionId, Identity, JobId, NodeGroup, Position, RunId, TaskId, Timestamp,
 };
 
-/// Rows that one page of a filtered listing looks at, so that it comes soon though matches are rare.
+/// The maximum number of rows that one page of a filtered listing scans, so that it returns quickly even if
+/// matches are rare.
 const SCANNED_MAX: usize = 20_000;
-/// Lines of other runs that are read before the next wanted one is looked for anew.
+/// The number of lines of other runs that a scan reads before it seeks to the next wanted run.
 const OTHERS_MAX: usize = 64;
 
-/// Some of the rows, and where to go on.
+/// One page of results and the cursor for the next page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T, C> {
     pub rows: Vec<T>,
-    /// The last row seen; `None` at the end.
+    /// The last row that was scanned, or `None` at the end.
     pub next: Option<C>,
 }
 
-/// A run, live or ended.
+/// An active or finished run.
 #[derive(Clone, Debug)]
 pub struct RunView {
     pub id: RunId,
@@ -42,18 +43,19 @@ pub enum RunState {
     Ended(Arc<LedgerRow>),
 }
 
-/// A line of the job log, whichever row it is a view of.
+/// A line of the job log, either stored or derived from a run's row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogView {
     pub at: Timestamp,
     pub run: RunId,
     pub execution: Option<ExecutionId>,
     pub tracker: Option<Identity>,
-    /// Of a line that was written as such: its place in the log.
+    /// The log position of a stored line. `None` for a derived line.
     pub position: Option<Position>,
     pub what: LogWhat,
 }
 
+/// The event that a job log line reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LogWhat {
     Received,
@@ -63,18 +65,18 @@ pub enum LogWhat {
     Fate(Fate, String),
     Biz(BizLogLevel, String),
     BizDropped(u64),
-    /// Its result came again, or came only when it was sent again.
+    /// The result was delivered more than once, or arrived only when it was resent.
     Resent,
     Stale,
-    /// Somebody did something to the job or to the run.
+    /// A user performed an operation on the job or the run.
     Act(JobAct, Why),
 }
 
 impl Rows<'_> {
-    /// The job that has, or last had, this key.
+    /// Returns the job that holds, or last held, this task key.
     ///
     /// # Errors
-    /// If the disk fails; so for all reads here.
+    /// Fails if the disk fails, as do all other queries in this file.
     pub fn find_job(&self, group: &NodeGroup, task: &TaskId) -> Result<Option<JobId>, BaseError> {
         match self.get(&Key::TaskKey(group.clone(), task.clone()))? {
             Some(Row::TaskKey(job)) => Ok(Some(job)),
@@ -114,7 +116,8 @@ impl Rows<'_> {
         }
     }
 
-    /// The feedback of a group after `after`, by run or back, of one state or of both.
+    /// Returns a page of a group's feedback after `after`, ordered by run id. `dead` selects only dead
+    /// letters or only pending items; `None` selects both.
     pub fn feedback(
         &self,
         group: &NodeGroup,
@@ -180,7 +183,7 @@ impl Rows<'_> {
             return Ok(Some(RunView { id, state: RunState::Live(live) }));
         }
         match self.get(&Key::Ledger(id))? {
-            // Rows of a deleted job are left for a while.
+            // The rows of a deleted job remain for a while.
             Some(Row::Ledger(_)) if self.job_row(id.job)?.is_none() => Ok(None),
             Some(Row::Ledger(row)) => Ok(Some(RunView { id, state: RunState::Ended(row) })),
             Some(_) | None => Ok(None),
@@ -203,7 +206,7 @@ impl Rows<'_> {
         }
     }
 
-    /// The runs of a job after `after`, by number or back; live and ended ones together.
+    /// Returns a page of a job's active and finished runs after `after`, ordered by run number.
     pub fn runs(
         &self,
         job: JobId,
@@ -236,7 +239,7 @@ impl Rows<'_> {
         Ok(Page { rows, next })
     }
 
-    /// How many instants of a job came to which fate, over its first [`SCANNED_MAX`] kept runs.
+    /// Counts a job's occurrences by final state, over its first [`SCANNED_MAX`] retained runs.
     pub fn fates(&self, job: JobId) -> Result<BTreeMap<&'static str, u64>, BaseError> {
         let (from, to) =
             (Key::Ledger(RunId { job, number: 0 }), Key::Ledger(RunId { job, number: u64::MAX }));
@@ -255,7 +258,7 @@ impl Rows<'_> {
         Ok(fates)
     }
 
-    /// Who paused a node group, if it is paused.
+    /// Returns who paused a node group and why, if it is paused.
     pub fn paused(&self, group: &NodeGroup) -> Result<Option<Hold>, BaseError> {
         match self.get(&Key::Paused(group.clone()))? {
             Some(Row::Paused(hold)) => Ok(Some(*hold)),
@@ -263,26 +266,27 @@ impl Rows<'_> {
         }
     }
 
-    /// The job log of a run, oldest first: a view over its row and the lines that were written about it.
+    /// Returns the job log of a run, oldest first. It combines lines derived from the run's row with the
+    /// stored lines.
     pub fn run_log(&self, id: RunId) -> Result<Vec<LogView>, BaseError> {
         let Some(run) = self.run(id)? else { return Ok(Vec::new()) };
         Ok(run.log(self.written_log(id)?))
     }
 
-    /// What was done to a job itself, oldest first; of its runs see [`Tables::run_log`].
+    /// Returns the operations on a job itself, oldest first. For its runs, see [`Rows::run_log`].
     pub fn job_log(&self, job: JobId) -> Result<Vec<LogView>, BaseError> {
         self.written_log(RunId::of_whole(job))
     }
 
-    /// The lines that are rows of their own.
+    /// Returns the stored lines about a run.
     fn written_log(&self, id: RunId) -> Result<Vec<LogView>, BaseError> {
         let (from, to) = (Key::JobLog(id, Position::MIN), Key::JobLog(id, Position::MAX));
         let lines = self.scan(Bound::Included(&from), &to);
         lines.filter_map(|row| row.map(written).transpose()).collect()
     }
 
-    /// The same of many runs, in the order of their ids. To look for the lines of a run costs more than to read some: what lies
-    /// between two of these runs is read too, unless it is much.
+    /// Returns the stored lines of many runs, which must be sorted by id. A seek costs more than reading a
+    /// few lines, so the scan reads through the lines between two wanted runs unless there are many.
     pub(super) fn written_logs(
         &self,
         mut runs: &[RunId],
@@ -311,7 +315,7 @@ impl Rows<'_> {
     }
 }
 
-/// A line that is a row of its own; who wrote it is known by the run.
+/// Converts a stored line. The caller fills in the TaskTracker from the run's attempts.
 fn written(row: (Key, Row)) -> Option<LogView> {
     let (Key::JobLog(run, position), Row::JobLog(row)) = row else { return None };
     let what = match row.what {
@@ -324,7 +328,7 @@ fn written(row: (Key, Row)) -> Option<LogView> {
 }
 
 impl RunView {
-    /// The job log of this run, with the lines that were written about it.
+    /// Returns the job log of this run, merged with its stored lines.
     pub(super) fn log(&self, mut written: Vec<LogView>) -> Vec<LogView> {
         let mut lines = match &self.state {
             RunState::Live(live) => live_log(self.id, live),
@@ -337,7 +341,7 @@ impl RunView {
         lines
     }
 
-    /// `None` for a row that is no run's.
+    /// Returns `None` for a row that is not a run.
     pub(super) fn of(row: (Key, Row)) -> Option<RunView> {
         match row {
             (Key::Live(id), Row::Live(live)) => Some(RunView { id, state: RunState::Live(live) }),
@@ -348,13 +352,14 @@ impl RunView {
 }
 
 impl LogView {
-    /// Its place among the lines of its run: by time, and the same whatever else is written.
+    /// The sort key among the lines of a run. It orders by time and does not change when other lines are
+    /// written.
     pub(super) fn key(&self) -> (Timestamp, u8, u64) {
         let only = self.position.or(self.execution.map(|execution| execution.0));
         (self.at, self.rank(), only.map_or(0, Position::as_u64))
     }
 
-    /// Where it belongs among lines of the same millisecond.
+    /// The order among lines of the same millisecond.
     fn rank(&self) -> u8 {
         match self.what {
             LogWhat::Received => 0,

@@ -1,7 +1,7 @@
-//! The indexes anew, from the rows on disk, when a machine is opened.
+//! Rebuilds the in-memory indexes from the rows on disk when the state machine is opened.
 //!
-//! Ten million runs may wait, nearly all of them the first of their job. Of those no row is made: only what their index has is
-//! read, and their set is made as a whole.
+//! Ten million runs may be waiting, nearly all of them the first run of their job. Those rows are not fully
+//! decoded: only the indexed fields are read, and their set is built in bulk.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, SyncSender};
@@ -17,13 +17,13 @@ use super::tables::{decode, read_key};
 use super::waiting::FirstRun;
 use crate::domain::{NodeGroup, RunId};
 
-/// Rows that are handed over together, and how many such chunks may wait.
+/// The number of rows in a batch that a reader thread sends, and the number of batches that may be queued.
 const READ_ROWS: usize = 1024;
 const READ_AHEAD: usize = 16;
 
 type Rows = Vec<(Key, Row)>;
 
-/// The indexes of the rows on disk, which know the log's entries up to `last`.
+/// Builds the indexes from the rows on disk, which reflect the log entries up to `last`.
 pub(super) fn indexes(base: &dyn Base, last: u64) -> Result<Indexes, BaseError> {
     let mut indexes = Indexes::default();
     std::thread::scope(|scope| {
@@ -38,7 +38,7 @@ pub(super) fn indexes(base: &dyn Base, last: u64) -> Result<Indexes, BaseError> 
         }
         let mut first_runs = Vec::new();
         for reader in readers {
-            let (runs, by_group) = reader.join().expect("a reader does not panic")?;
+            let (runs, by_group) = reader.join().expect("a reader thread does not panic")?;
             first_runs.extend(runs);
             by_group.iter().for_each(|(group, runs)| indexes.count_waiting(group, *runs));
         }
@@ -47,9 +47,9 @@ pub(super) fn indexes(base: &dyn Base, last: u64) -> Result<Indexes, BaseError> 
     })
 }
 
-/// Reads a part of the rows.
+/// Reads a part of the rows on its own thread.
 struct Reader {
-    /// First runs that wait, and how many of each group.
+    /// The waiting first runs, and their number per node group.
     first_runs: Vec<FirstRun>,
     by_group: BTreeMap<NodeGroup, usize>,
     others: Rows,
@@ -70,7 +70,7 @@ impl Reader {
             base.each(&from.to_bytes(), &to.to_bytes(), &mut |key, row| self.row(key, row))?;
         }
         self.tell_others();
-        // Beside the other reader: what is sorted in two halves is soon sorted as a whole.
+        // Sort in parallel with the other reader. Merging two sorted halves is fast.
         self.first_runs.sort_unstable();
         Ok((self.first_runs, self.by_group))
     }
@@ -94,6 +94,6 @@ impl Reader {
 
     fn tell_others(&mut self) {
         let others = std::mem::take(&mut self.others);
-        self.others_to.send(others).expect("the indexes are built until all readers are done");
+        self.others_to.send(others).expect("the receiver lives until all readers have finished");
     }
 }

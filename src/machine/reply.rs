@@ -1,4 +1,5 @@
-//! What became of a command. A refusal is data: any decodable command on any state gets a reply.
+//! The replies to commands. A rejection is data, not an error: every decodable command gets a reply in every
+//! state.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,32 +14,34 @@ use crate::domain::{
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// The command has nothing to say beyond having been applied.
+    /// The command was applied and has no further result.
     Done,
     ClientOpened(ClientId),
-    /// One answer for each element of the request, in their order.
+    /// One result per job of the request, in request order.
     Submitted(Vec<SubmitAnswer>),
     Cancelled(CancelAnswer),
     Terminating(ExecutionId),
     Retried(RunId),
-    /// What became of Suspend, Resume, Trigger, Delete or Dismiss.
+    /// The result of Suspend, Resume, Trigger, Delete or Dismiss.
     Acted(ActAnswer),
     Updated(UpdateAnswer),
-    /// Whether a pause, a drain or a number of slots changed anything; else it was so before.
+    /// Whether a command such as a pause, a drain or a concurrency override changed anything. False means
+    /// that the state was already as requested.
     Switched(bool),
     Online(SessionId),
     Dispatched(Dispatched),
-    /// One answer for each result, in their order.
+    /// One result per completion, in request order.
     Completed(Vec<CompleteAnswer>),
-    /// How much feedback an operator moved; fewer than a batch is all there was.
+    /// The number of feedback items that were retried or dropped. Less than a full batch means that none are
+    /// left.
     FeedbackMoved(u32),
     Refused(Refusal),
-    /// The first answer to a request that came again; nothing was done now.
+    /// The original reply to a retried request. The retry itself changed nothing.
     Again(Box<Reply>),
 }
 
 impl Reply {
-    /// What was answered, now or when the request first came.
+    /// Returns the reply itself or, for a retried request, the original reply.
     pub fn answer(&self) -> &Reply {
         match self {
             Reply::Again(first) => first,
@@ -47,100 +50,102 @@ impl Reply {
     }
 }
 
-/// What became of one submitted job.
+/// The result of submitting one job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SubmitAnswer {
     Accepted(JobId),
-    /// A live job has this key; nothing changed.
+    /// An active job has this task key. Nothing changed.
     Exists(JobId),
-    /// The live job took the new specification as this revision.
+    /// The active job took the new specification as this revision.
     Replaced(JobId, u32),
-    /// A live job has this key and the submitter wanted a new one.
+    /// An active job has this task key, and the submitter asked for a new job.
     Conflict(JobId),
-    /// It was refused before it came into the log.
+    /// The job failed validation before the command entered the log.
     Refused,
-    /// The live periodic job already has this specification, as this revision; nothing changed.
+    /// The active periodic job already has this specification, as this revision. Nothing changed.
     Unchanged(JobId, u32),
 }
 
-/// LTS's "job may be running", made exact.
+/// The result of cancelling a job. It distinguishes the cases that LTS reports as "job may be running".
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CancelAnswer {
-    /// Nothing of it was or will be dispatched.
+    /// No run of the job was or will be dispatched.
     Cancelled(JobId),
-    /// Something executes, or was executed and waits for a retry: asked to stop, no further attempt.
+    /// A run is executing, or was executed and is waiting for a retry. It is asked to stop and gets no
+    /// further attempt.
     CancelRequested(JobId),
-    /// It had ended like this.
+    /// The job had already finished in this state.
     AlreadyFinished(JobId, Fate),
     NotFound,
 }
 
-/// What became of an act on a job. docs/guides/jobs.md shows when each comes.
+/// The result of an operation on a job. docs/guides/jobs.md shows when each one occurs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ActAnswer {
-    /// What executes finishes; nothing else of it is dispatched until it is resumed.
+    /// Executing runs finish, but no other run of the job is dispatched until it is resumed.
     Suspended(JobId),
     AlreadySuspended(JobId),
-    /// It goes on from now.
+    /// The job continues from the current time.
     Resumed(JobId),
     NotSuspended(JobId),
-    /// It was suspended or resumed, and nothing of it is left to come: it has ended.
+    /// The job was suspended or resumed and had no runs left to start, so it has finished.
     Ended(JobId),
-    /// This run of it is ready now.
+    /// This run of the job is now ready.
     Triggered(RunId),
-    /// A one-shot job whose run may be dispatched already; nothing changed.
+    /// The run of this one-shot job is already ready for dispatch. Nothing changed.
     AlreadyReady(RunId),
-    /// A one-shot job whose run executes; nothing changed.
+    /// The run of this one-shot job is already executing. Nothing changed.
     AlreadyRunning(RunId),
-    /// It is forgotten, with its history.
+    /// The job and its history were deleted.
     Deleted(JobId),
-    /// This run executes: cancel its job or terminate it first; nothing changed.
+    /// This run is executing: cancel its job or terminate the run first. Nothing changed.
     StillExecuting(RunId),
-    /// It was cancelled, and what executes was asked to stop; nothing changed.
+    /// The job was already cancelled, and its executing runs were asked to stop. Nothing changed.
     CancelRequested(JobId),
-    /// It had ended like this; nothing changed.
+    /// The job had already finished in this state. Nothing changed.
     AlreadyFinished(JobId, Fate),
     NotFound,
     /// This dead run has left the dead queue.
     Dismissed(RunId),
 }
 
-/// LTS's "deleted or running", made exact.
+/// The result of updating a job. It distinguishes the cases that LTS reports as "deleted or running".
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum UpdateAnswer {
-    /// The job has this revision now.
+    /// The job now has this revision.
     Updated(JobId, u32),
-    /// It is not at the expected revision but at this one; nothing changed.
+    /// The job has this revision instead of the expected one. Nothing changed.
     RevisionConflict(JobId, u32),
-    /// It had ended like this.
+    /// The job had already finished in this state.
     AlreadyFinished(JobId, Fate),
     NotFound,
-    /// In the other node group this live job has its task id.
+    /// This active job has the same task id in the target node group.
     KeyTaken(JobId),
-    /// The job is of another type than the new schedule; that takes a replacing submit.
+    /// The new schedule is for a different job type. Changing the type requires a submit that replaces the
+    /// job.
     TypeDiffers(JobId),
-    /// What would come of it is no job that could be submitted.
+    /// The updated job would be invalid; the text explains why.
     Wrong(String),
-    /// It was refused before it came into the log.
+    /// The patch failed validation before the command entered the log.
     Refused,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompleteAnswer {
-    /// The result is recorded, now or when it came before.
+    /// The outcome is recorded, either by this command or by an earlier delivery.
     Accepted,
-    /// The execution is not the run's current one: acknowledged, changes nothing.
+    /// The execution is not the run's current one. The completion is acknowledged and changes nothing.
     Stale,
 }
 
-/// The executions that a `Dispatch` started, to be pushed.
+/// The executions that a `Dispatch` started. The leader pushes them to the TaskTracker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dispatched {
     pub session: SessionId,
     pub pushes: Vec<Push>,
 }
 
-/// All that a TaskTracker needs to know of an execution. Found again in the tables by a new leader.
+/// Everything that a TaskTracker needs to run an execution. A new leader rebuilds it from the tables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Push {
     pub execution: ExecutionId,
@@ -149,7 +154,7 @@ pub struct Push {
     pub due: Timestamp,
     /// The scheduled time that the run stands for; earlier than `due` for a manual retry.
     pub planned: Timestamp,
-    /// Until when the first attempt may begin.
+    /// The deadline for the start of the first attempt.
     pub start_by: Option<Timestamp>,
     /// 1 for the first attempt.
     pub attempt: u32,
@@ -157,48 +162,48 @@ pub struct Push {
     pub reclaims: u32,
 }
 
-/// Why nothing was changed.
+/// The reason why a command changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The client session is unknown: never opened, or expired.
+    /// The client session was never opened or has expired.
     UnknownClient(ClientId),
-    /// The request is older than what the session remembers: it may or may not have been applied.
+    /// The request is older than the session's deduplication window. It may or may not have been applied.
     RequestTooOld {
         client: ClientId,
         sequence: u64,
     },
-    /// The session is not a TaskTracker's current one, or it is offline.
+    /// The session is not the current session of a TaskTracker, or the TaskTracker is offline.
     UnknownSession(SessionId),
-    /// The session's TaskTracker takes no more work.
+    /// The session's TaskTracker accepts no new runs.
     Draining(SessionId),
     UnknownRun(RunId),
     /// The run has no execution that could be terminated.
     NotExecuting(RunId),
-    /// The run is still live.
+    /// The run is still active.
     StillLive(RunId),
-    /// A live job holds the task key.
+    /// An active job holds the task key.
     KeyTaken(JobId),
-    /// The plan is not about what the tables say now.
+    /// The plan does not match the job's current state.
     PlanOutdated(JobId),
-    /// The sequence or request id was used for another request.
+    /// The sequence number or request id was already used for a different request.
     RequestMismatch,
-    /// The limits would break a promise.
+    /// The new limits are invalid; the text explains why.
     BadLimits(String),
     /// The job has this revision, not the expected one.
     RevisionDiffers {
         job: JobId,
         revision: u32,
     },
-    /// None of the job's last runs is dead.
+    /// None of the job's most recent runs is dead.
     NoDeadRun(JobId),
-    /// The job is unknown: never accepted, forgotten or deleted.
+    /// The job was never accepted, or it was purged or deleted.
     UnknownJob,
-    /// So many runs of the job live that none is added by hand.
+    /// The job has too many active runs to add a manual one.
     TooManyLive(JobId),
-    /// The limits are not those that were to be replaced.
+    /// The current limits differ from the limits that the command expected to replace.
     LimitsChanged,
     UnknownGroup(NodeGroup),
-    /// The node group has jobs that live, finished runs that are kept, or TaskTrackers that are online.
+    /// The node group has active jobs, retained finished runs or online TaskTrackers.
     GroupInUse {
         node_group: NodeGroup,
         live: u64,
@@ -209,7 +214,7 @@ pub enum Refusal {
     Paused(NodeGroup),
     /// No TaskTracker of this node group has this identity.
     UnknownTracker(NodeGroup, Identity),
-    /// It is not online, so that nobody could be told to leave.
+    /// The TaskTracker is offline, so it cannot be asked to exit.
     TrackerOffline(NodeGroup, Identity),
     /// The command reaches beyond the scope of the caller's token; the text explains how.
     OutOfScope(String),
@@ -232,7 +237,7 @@ impl fmt::Display for Refusal {
                 )
             }
             Refusal::UnknownSession(session) => {
-                write!(f, "session {session} is not a TaskTracker's current one")
+                write!(f, "session {session} is not the current session of a TaskTracker")
             }
             Refusal::Draining(session) => write!(f, "session {session} is draining"),
             Refusal::Paused(group) => write!(f, "node group {group} is paused"),
@@ -248,10 +253,10 @@ impl fmt::Display for Refusal {
             Refusal::NotDead(run) => write!(f, "run {run} is not dead"),
             Refusal::AlreadyRetried(run) => write!(f, "run {run} was already retried"),
             Refusal::AlreadyDismissed(run) => write!(f, "run {run} was already dismissed"),
-            Refusal::KeyTaken(job) => write!(f, "live job {job} has the same task id"),
+            Refusal::KeyTaken(job) => write!(f, "active job {job} has the same task id"),
             Refusal::PlanOutdated(job) => write!(f, "the plan of job {job} is outdated"),
             Refusal::RequestMismatch => {
-                f.write_str("the sequence or request id was used for another request")
+                f.write_str("the sequence number or request id was already used for another request")
             }
             Refusal::RevisionDiffers { job, revision } => {
                 write!(f, "job {job} has revision {revision}, not the expected one")
@@ -263,15 +268,15 @@ impl fmt::Display for Refusal {
             Refusal::NoJobInScope(job) => {
                 write!(f, "job {job} is not known, or not in a node group of this token")
             }
-            Refusal::UnknownJob => f.write_str("no such job is known"),
-            Refusal::TooManyLive(job) => write!(f, "job {job} has {LIVE_RUNS_MAX} live runs already"),
-            Refusal::BadLimits(problem) => write!(f, "limits refused: {problem}"),
-            Refusal::LimitsChanged => f.write_str("the limits were changed meanwhile"),
-            Refusal::UnknownGroup(group) => write!(f, "no node group {group} is known"),
+            Refusal::UnknownJob => f.write_str("job not found"),
+            Refusal::TooManyLive(job) => write!(f, "job {job} already has the maximum of {LIVE_RUNS_MAX} active runs"),
+            Refusal::BadLimits(problem) => write!(f, "invalid limits: {problem}"),
+            Refusal::LimitsChanged => f.write_str("the limits were changed by another request; read them again and retry"),
+            Refusal::UnknownGroup(group) => write!(f, "node group {group} not found"),
             Refusal::GroupInUse { node_group, live, kept, online } => write!(
                 f,
-                "node group {node_group} is in use: {live} live jobs, {kept} finished runs kept, {online} \
-                 TaskTrackers online"
+                "node group {node_group} is in use: {live} active jobs, {kept} retained \
+                 finished runs, {online} online TaskTrackers"
             ),
         }
     }

@@ -27,10 +27,11 @@ impl LedgerRow {
 }
 
 impl Rows<'_> {
-    /// The resolution of a finished run, including retries from before feature level 7, which the row does not record.
+    /// The resolution of a finished run, including retries from before feature level 7, which the row does
+    /// not record.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn resolution(&self, run: RunId) -> Result<Option<Resolution>, BaseError> {
         let Some(Row::Ledger(row)) = self.get(&Key::Ledger(run))? else { return Ok(None) };
         if row.resolution().is_some() || row.extension.retry_withdrawn {
@@ -42,7 +43,7 @@ impl Rows<'_> {
     /// The newest dead run among the job's last [`LAST_RUNS_SEEN`] runs.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn last_dead_run(&self, job: JobId) -> Result<Option<RunId>, BaseError> {
         let next = match (self.get(&Key::Periodic(job))?, self.job_row(job)?) {
             (Some(Row::Periodic(row)), _) => row.next_number,

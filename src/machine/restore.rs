@@ -1,7 +1,9 @@
-//! Tables that go on in a new cluster: no id comes twice, no TaskTracker of the old cluster is believed, and what was under way
-//! or fell due meanwhile gets the fate that the operator wants.
+//! Prepares the tables of a snapshot for a new cluster. No id is reused, the old cluster's TaskTracker
+//! sessions are ended, and runs that were in flight or became due in the meantime are handled as the operator
+//! chose.
 //!
-//! All of it happens before the cluster's first entry and outside of its log: whoever joins gets the tables as they are then.
+//! All of this happens before the cluster's first entry and outside its log. Nodes that join later receive
+//! the resulting tables.
 
 use super::Machine;
 use super::base::BaseError;
@@ -24,12 +26,12 @@ const ENTRIES_PER_MS: u64 = 10;
 const CLOCK_ERROR_MAX: Millis = Millis::from_secs(24 * 3600);
 /// Fencing tokens must fit a signed 64-bit integer, which leaves 43 bits for the index. The schedule gets there in 2053.
 const INDEX_MAX: u64 = Position::MAX.index() / 2;
-/// TaskTrackers that one step parts with; each may have thousands of executions.
+/// The number of TaskTrackers that one step disconnects. Each may have thousands of executions.
 const SESSIONS_A_STEP: usize = 16;
 
 /// The range of ids is exhausted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("new fencing tokens would exceed 2^63; check this machine's clock and `--fencing-floor`")]
+#[error("new fencing tokens would exceed 2^63; check this host's clock and `--fencing-floor`")]
 pub struct NoIdsLeft;
 
 /// The lower bound for the ids of a new cluster.
@@ -47,12 +49,13 @@ impl From<Timestamp> for IdFloor {
     }
 }
 
-/// What becomes of what was under way at the snapshot, and of what fell due between it and the restore.
+/// How to handle runs that were in flight at the snapshot or became due between the snapshot and the restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Missed {
-    /// Nothing of it runs: what had not begun is skipped, what had is dead.
+    /// None of them runs. Runs that had not started are skipped, and runs that had started become dead.
     Skip,
-    /// All of it is treated as after an outage: what had begun runs again, and misfire policies decide about the rest.
+    /// They are treated as after an outage. Runs that had started run again, and misfire policies decide
+    /// about the rest.
     RunLate,
 }
 
@@ -65,7 +68,7 @@ impl Machine {
     /// schedule, or the operator's floor, raises it further.
     ///
     /// # Errors
-    /// If the index would leave the range of fencing tokens.
+    /// Fails if the index would leave the range of fencing tokens.
     pub fn raise_ids(&mut self, floor: IdFloor) -> Result<u64, NoIdsLeft> {
         let meta = &mut self.tables.rows.meta;
         let entries_in = |span: Millis| span.get().saturating_mul(ENTRIES_PER_MS);
@@ -86,7 +89,7 @@ impl Machine {
         Ok(index)
     }
 
-    /// Does one thing to the tables, as an entry of its own would.
+    /// Applies `operation` to the tables as if it were a log entry of its own.
     fn act<T>(
         &mut self,
         at: Timestamp,
@@ -107,7 +110,7 @@ impl Machine {
     }
 }
 
-/// A restore under way.
+/// A restore in progress.
 #[derive(Debug)]
 pub struct Restore {
     at: Timestamp,
@@ -121,21 +124,21 @@ enum Part {
     Sessions(Vec<SessionId>),
     Ready,
     Due,
-    /// Cron jobs after this one.
+    /// The cron jobs after this id remain to be processed.
     Planned(JobId),
     Done,
 }
 
 impl Restore {
-    /// `at` is now: what is due later is not of the past.
+    /// Starts a restore at the time `at`. Runs that are due later do not count as missed.
     pub fn new(at: Timestamp, missed: Missed) -> Restore {
         Restore { at, missed, next: Part::Begin }
     }
 
-    /// Does a part of the work, a bounded one; false once nothing is left.
+    /// Performs a bounded part of the work. Returns false once the restore is complete.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn go_on(&mut self, machine: &mut Machine) -> Result<bool, BaseError> {
         let at = self.at.max(machine.now());
         self.next = match std::mem::replace(&mut self.next, Part::Done) {
@@ -172,7 +175,7 @@ impl Restore {
                 })?;
                 match (due.is_empty(), machine.tables.indexes().ready_groups().next()) {
                     (false, _) => Part::Due,
-                    // The end of a run may have let a newer revision of its job begin.
+                    // Finishing a run may have started a newer revision of its job.
                     (true, Some(_)) => Part::Ready,
                     (true, None) => Part::Planned(JobId::default()),
                 }
@@ -189,7 +192,7 @@ impl Restore {
     }
 }
 
-/// The sessions of the TaskTrackers that the old cluster had.
+/// Returns the sessions of the TaskTrackers that were online in the old cluster.
 fn online(machine: &Machine) -> Result<Vec<SessionId>, BaseError> {
     let mut online = Vec::new();
     for (session, (group, who)) in machine.tables.indexes().sessions() {
@@ -203,7 +206,7 @@ fn online(machine: &Machine) -> Result<Vec<SessionId>, BaseError> {
     Ok(online)
 }
 
-/// What they execute is taken back, and counts as lost with them.
+/// Marks these sessions offline. Their executions are reclaimed as if the TaskTrackers had gone silent.
 fn part_with(machine: &mut Machine, at: Timestamp, gone: Vec<SessionId>) -> Result<(), BaseError> {
     let offline =
         |session| Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent });
@@ -211,7 +214,7 @@ fn part_with(machine: &mut Machine, at: Timestamp, gone: Vec<SessionId>) -> Resu
     machine.apply(machine.applied_index() + 1, &entry).map(drop)
 }
 
-/// Ends a run whose time has passed.
+/// Finishes a missed run. The error texts are stored in the run's row, so they must not change.
 fn give_up(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     let Some(live) = change.live(run)? else { return Ok(()) };
     let (fate, why) = if live.executions == 0 {
@@ -223,8 +226,9 @@ fn give_up(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     end::run(change, run, LiveRun::clone(&live), End::without_result(fate, why))
 }
 
-/// Lets a periodic job go on from now, as if it had been suspended since the snapshot: the instants until now are one skipped
-/// range, which a grid counts here and a cron with the leader's next plan.
+/// Makes a periodic job continue from now, as if it had been suspended since the snapshot. The occurrences up
+/// to now become one skipped range, which is counted here for a repeat job and by the leader's next plan for
+/// a cron job.
 fn rest(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
     let now = change.now();

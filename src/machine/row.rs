@@ -1,4 +1,4 @@
-//! What the tables hold. The order of variants and fields is part of the stored format: see `codec`.
+//! The rows of the tables. The order of variants and fields is part of the stored format (see `codec`).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
@@ -20,19 +20,20 @@ use crate::domain::{
     Position, RunId, Schedule, SessionId, TaskId, Timestamp,
 };
 
-/// A value of one of the tables, of the variant that its key says.
+/// A value in one of the tables. Its variant matches the variant of its key.
 ///
-/// Small, since layers and writes keep rows in maps that move them about: what is large is behind a pointer.
+/// Large values are behind a pointer, because write buffers and write sets keep rows in maps that move them
+/// often.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Row {
     Job(Arc<JobRow>),
     Body(BodyRow),
-    /// Who has, or last had, a task key.
+    /// The job that holds, or last held, a task key.
     TaskKey(JobId),
     Live(Arc<LiveRun>),
     Periodic(Arc<PeriodicRow>),
     Ledger(Arc<LedgerRow>),
-    /// The runs that one command ended in a node group; none: the one in the key alone.
+    /// The runs that one command finished in a node group. An empty list stands for only the run in the key.
     Finished(Vec<RunId>),
     JobLog(Box<JobLogRow>),
     Tracker(Arc<TrackerRow>),
@@ -41,12 +42,12 @@ pub enum Row {
     Answer(Box<AnswerRow>),
     Request(Box<RequestRow>),
     RequestAge,
-    /// The node group of a job that was deleted or forgotten, as long as rows of it are left.
+    /// The node group of a deleted or purged job, kept while any of the job's rows remain.
     Deleted(NodeGroup),
     NodeEvent(Box<NodeEventRow>),
     LogAge(LogAgeRow),
     Paused(Box<Hold>),
-    /// A group's counters as they were when its last row of the series was made.
+    /// A node group's counters at the time its last statistics row was written.
     Sampled(Box<GroupRow>),
     GroupStats(Box<GroupStats>),
     TrackerStats(Box<TrackerStats>),
@@ -54,39 +55,42 @@ pub enum Row {
     Alarm(Box<AlarmRow>),
     Silence(Box<SilenceRow>),
     Meta(Box<MetaRow>),
-    /// Opaque to the machine: consensus keeps its marks in the same layer as the rows they belong to.
+    /// Opaque Raft metadata. It is stored here so that it is flushed together with the rows that it
+    /// describes.
     Mark(Bytes),
     Feedback(Arc<FeedbackRow>),
     FeedbackGroup(Box<FeedbackGroupRow>),
-    // Digests have the number of a variant in them, so a new one comes last.
+    // The digest includes the variant's index, so new variants must be added at the end.
     Token(Box<TokenRow>),
     Audit(Box<AuditRow>),
     DeadRun,
 }
 
-const _: () = assert!(size_of::<Row>() <= 40, "a row is moved often");
+const _: () = assert!(size_of::<Row>() <= 40, "a row must stay small because it is moved often");
 
-/// A job as of its newest revision. Put once a revision.
+/// A job at its newest revision. The row is written once per revision.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct JobRow {
     pub revision: u32,
     pub created: Timestamp,
-    /// When this revision came.
+    /// When this revision was created.
     pub updated: Timestamp,
-    /// The number of the next run, unless a periodic row knows it.
+    /// The number of the next run, unless the job has a [`PeriodicRow`], which then holds that number.
     pub next_number: u64,
-    /// Since when it is suspended; only a job that lives is.
+    /// When the job was suspended. Only an active job can be suspended.
     pub suspended: Option<Timestamp>,
-    /// Where the index of finished runs has its end, if it ended without a run that would be found there.
+    /// The job's own entry in the index of finished runs. It is set if the job ended without a run through
+    /// which retention would find it.
     pub end_marked: Option<(NodeGroup, Timestamp)>,
-    /// The revision that brought its schedule and misfire policy: an update of something else leaves its plan alone.
+    /// The revision that set the schedule and misfire policy. Updating other fields does not affect the job's
+    /// plan.
     pub schedule_revision: u32,
-    /// When its schedule came: what an expression such as `@every 90s` counts from.
+    /// When the schedule was set. An expression such as `@every 90s` counts from this time.
     pub schedule_since: Timestamp,
     pub spec: Arc<JobSpec>,
 }
 
-/// The first fields of a [`JobRow`], up to its schedule, as they are stored.
+/// The leading fields of a stored [`JobRow`], up to and including its schedule.
 pub(super) type JobFields = (
     u32,
     Timestamp,
@@ -99,7 +103,7 @@ pub(super) type JobFields = (
     (TaskId, NodeGroup, Unread, Unread, Vec<(Unread, Unread)>, i32, Schedule),
 );
 
-/// A stored text that is stepped over.
+/// A stored string that is skipped during decoding.
 pub(super) struct Unread;
 
 impl<'de> Deserialize<'de> for Unread {
@@ -108,7 +112,7 @@ impl<'de> Deserialize<'de> for Unread {
     }
 }
 
-/// What of a job says whether it is forgotten with its run, and how.
+/// The fields of a job that decide whether and how it is purged together with its run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct JobHead {
     pub(super) revision: u32,
@@ -133,62 +137,64 @@ impl JobRow {
 /// The specification of an older revision that executing runs still use.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct BodyRow {
-    /// How many runs use it; the last one takes it away.
+    /// The number of runs that use this revision. The last of them deletes the row.
     pub users: u32,
     pub spec: Arc<JobSpec>,
 }
 
-/// A run that has not ended.
+/// A run that has not finished.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LiveRun {
     pub node_group: NodeGroup,
     pub kind: Kind,
     pub priority: i32,
-    /// The revision of the job that it runs: the newest, unless it was dispatched before that came.
+    /// The job revision that the run executes. It is the newest one, unless the run was dispatched before
+    /// that revision was created.
     pub revision: u32,
-    /// The revision whose schedule it is an instant of.
+    /// The revision whose schedule produced this run.
     pub schedule_revision: u32,
-    /// The planned instant, or the time of the request for a run by hand.
+    /// The scheduled time, or the time of the request for a manual run.
     pub due: Timestamp,
     pub created: Timestamp,
-    /// It is skipped if it has not started by then.
+    /// The run is skipped if it has not started by this time.
     pub start_by: Option<Timestamp>,
-    /// Whether the job's periodic row counts it.
+    /// Whether the run is counted in the job's [`PeriodicRow`].
     pub periodic: bool,
-    /// Whether an operator asked for it, so that it is no planned instant.
+    /// Whether an operator requested the run, in which case it is not a scheduled occurrence.
     pub by_hand: bool,
-    /// The job was replaced while it executed: there is no further attempt.
+    /// Whether the job was replaced while the run was executing. The run then gets no further attempt.
     pub superseded: bool,
-    /// The JobClients that shall hear how it ends.
+    /// The JobClient group that receives feedback when the run finishes.
     pub feedback_to: Option<NodeGroup>,
     pub state: LiveState,
     pub retries: u32,
     pub reclaims: u32,
-    /// Set by Cancel and Terminate: there is no further attempt.
+    /// Set by Cancel and Terminate. The run then gets no further attempt.
     pub stop: Option<Stop>,
-    /// Asked for by hand while its job was suspended: that does not hold it.
+    /// Whether the run was requested manually while its job was suspended. The suspension then does not apply
+    /// to it.
     pub despite_suspend: bool,
-    /// Executions so far, the current one included.
+    /// The number of executions so far, including the current one.
     pub executions: u32,
-    /// The last ones that ended, oldest first, at most [`super::limits::ATTEMPTS_KEPT`].
+    /// The most recent finished executions, oldest first, at most [`super::limits::ATTEMPTS_KEPT`].
     pub attempts: Vec<Attempt>,
-    /// Biz log lines of the current execution that were written or dropped.
+    /// The number of biz log lines of the current execution that were written or dropped.
     pub log_lines: u64,
-    /// Biz log bytes of the current execution that were written.
+    /// The number of biz log bytes written for the current execution.
     pub log_bytes: u32,
-    /// The job log's line that says how many lines of the current execution were dropped, and how many.
+    /// The position of the job log line that counts the current execution's dropped lines, and that count.
     pub log_dropped: Option<(Position, u64)>,
     #[serde(skip)]
     pub extension: LiveExtension,
 }
 
 impl LiveRun {
-    /// Until when it may start; none if it has started before, or may start at any time.
+    /// Returns the start deadline, or `None` if the run has none or has already started once.
     pub fn may_start_by(&self) -> Option<Timestamp> {
         self.start_by.filter(|_| self.executions == 0)
     }
 
-    /// Whether it is a planned instant of a periodic job that has not started.
+    /// Whether the run is a scheduled occurrence of a periodic job and has not started.
     pub fn is_fresh_instant(&self) -> bool {
         self.periodic && !self.by_hand && self.executions == 0
     }
@@ -198,7 +204,7 @@ impl LiveRun {
     }
 }
 
-/// The first fields of a [`LiveRun`], up to its state, as they are stored.
+/// The leading fields of a stored [`ActiveRun`], up to and including its state.
 pub(super) type LiveHead = (
     NodeGroup,
     Kind,
@@ -221,11 +227,12 @@ pub enum LiveState {
     Waiting {
         until: Timestamp,
     },
-    /// May be dispatched.
+    /// Ready to be dispatched.
     Ready {
         since: Timestamp,
     },
-    /// Of a one-shot job that is suspended: when it is resumed it waits until then, or is ready if it was.
+    /// The run of a suspended one-shot job. When the job is resumed, the run waits for `until`, or becomes
+    /// ready if that is `None`.
     Suspended {
         until: Option<Timestamp>,
     },
@@ -237,14 +244,14 @@ pub enum LiveState {
     },
 }
 
-/// Why a run shall have no further attempt.
+/// Why a run gets no further attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Stop {
     Cancel,
     Terminate,
 }
 
-/// One ended execution.
+/// One finished execution.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Attempt {
     pub execution: ExecutionId,
@@ -252,9 +259,9 @@ pub struct Attempt {
     pub started: Timestamp,
     pub ended: Timestamp,
     pub end: AttemptEnd,
-    /// Its result came again, or came only when it was sent again.
+    /// Whether the result was delivered more than once, or arrived only when it was resent.
     pub resent: bool,
-    /// What the runner said went wrong; cut to fit.
+    /// The error that the runner reported, truncated to fit.
     pub error: String,
 }
 
@@ -262,52 +269,58 @@ pub struct Attempt {
 pub enum AttemptEnd {
     Completed(Action),
     Reclaimed(ReclaimReason),
-    /// Its TaskTracker interrupted it for reasons of its own and gave it back.
+    /// The TaskTracker interrupted the execution for its own reasons and returned it.
     Interrupted,
 }
 
-/// The rhythm of a cron or repeat job that still has instants or live runs.
+/// The scheduling state of a cron or repeat job that still has future occurrences or active runs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PeriodicRow {
     pub node_group: NodeGroup,
-    /// The revision that brought the schedule it follows.
+    /// The revision that set the schedule.
     pub revision: u32,
     pub rhythm: Rhythm,
-    /// The last instant that has a run or a fate; at first the time from which to plan.
+    /// The last scheduled time that has a run or a final state. Initially it is the time from which planning
+    /// starts.
     pub settled: Timestamp,
     /// The number of the next run or skipped range.
     pub next_number: u64,
-    /// How many runs are live.
+    /// The number of active runs.
     pub live: u32,
-    /// The ledger row of the last settled instants if they were skipped, so that the next skip extends it.
+    /// The run number and reason of the last history row, if that row is a skipped range. The next skip
+    /// extends the range.
     pub last_skip: Option<(u64, SkipReason)>,
-    /// Its job is suspended: no instant ripens and none is planned.
+    /// Whether the job is suspended. If so, no occurrence becomes due and none is planned.
     pub suspended: bool,
-    /// When its cron job was resumed: the next plan says which instants until then fell due while it was suspended.
+    /// When the cron job was resumed. The next plan lists the occurrences up to this time that became due
+    /// during the suspension.
     pub resumed: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Rhythm {
-    /// Cron: the leader plans ahead.
+    /// A cron schedule, for which the leader plans ahead.
     ///
-    /// `stalled`: the next instants are late and the misfire policy cannot decide before the plan goes on.
+    /// `stalled` means that the next occurrences are late and that the misfire policy cannot decide about
+    /// them until the plan is extended.
     Planned { ahead: VecDeque<Timestamp>, ended: bool, stalled: bool },
-    /// Repeat: a grid from `next` by `interval`; `remaining` counts `next` too, `None` is without end.
+    /// A repeat schedule that starts at `next` and advances by `interval`. `remaining` includes `next`;
+    /// `None` means unlimited.
     Grid { next: Timestamp, interval: Millis, remaining: Option<u64> },
-    /// Cancelled, or replaced by a one-shot job that starts when the last live run has ended.
+    /// The job was cancelled, or it was replaced by a one-shot job that starts when the last active run has
+    /// finished.
     Stopped { restart: bool },
 }
 
-/// What became of a run, or of a range of instants that had none.
+/// An entry of the run history: a finished run, or a range of skipped occurrences.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LedgerRow {
     pub revision: u32,
-    /// The revision whose schedule it is an instant of.
+    /// The revision whose schedule produced this run.
     pub schedule_revision: u32,
-    /// Whether an operator asked for it, so that it is no planned instant.
+    /// Whether an operator requested the run, in which case it is not a scheduled occurrence.
     pub by_hand: bool,
-    /// The planned instant; the first one of a skipped range.
+    /// The scheduled time. For a skipped range, it is the first one.
     pub due: Timestamp,
     pub ended: Timestamp,
     pub fate: Fate,
@@ -315,24 +328,24 @@ pub struct LedgerRow {
     pub reclaims: u32,
     pub executions: u32,
     pub attempts: Vec<Attempt>,
-    /// What the runner returned.
+    /// The value that the runner returned.
     pub result: Bytes,
-    /// Why it did not succeed.
+    /// Why the run did not succeed.
     pub error: String,
     #[serde(skip)]
     pub extension: LedgerExtension,
 }
 
-/// The one fate of an instant.
+/// The final state of a run. Each occurrence gets exactly one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Fate {
     Succeeded,
-    /// The runner said so, or an operator terminated it: no retry.
+    /// The runner reported a failure, or an operator terminated the run. It is not retried.
     Failed,
-    /// Retries or reclaims are used up.
+    /// The run has exhausted its retries or reclaims.
     Dead,
     Cancelled,
-    /// The instants from `due` to `last` never ran.
+    /// The occurrences from `due` to `last` never ran.
     Skipped {
         reason: SkipReason,
         last: Timestamp,
@@ -342,21 +355,22 @@ pub enum Fate {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SkipReason {
-    /// A run of the job was live, and it relies on its previous cycle.
+    /// Another run of the job was active, and the job relies on its previous cycle.
     PreviousStillLive,
-    /// It ripened too late, and the misfire policy drops it.
+    /// The occurrence became due too late, and the misfire policy dropped it.
     Misfired,
-    /// It could not start before its start deadline.
+    /// The run could not start before its start deadline.
     DeadlinePassed,
-    /// A newer revision of the job came before it started.
+    /// The job got a newer revision before the run started.
     Superseded,
-    /// Too many runs of the job were live.
+    /// The job had too many active runs.
     TooManyLive,
     /// The job was suspended.
     Suspended,
 }
 
-/// One line of the job log that is not a view of another row: about a run, or about the job itself.
+/// A stored line of the job log, about a run or about the job itself. Other lines of the job log are derived
+/// from other rows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct JobLogRow {
     pub at: Timestamp,
@@ -371,45 +385,45 @@ pub enum JobLogKind {
         level: BizLogLevel,
         text: String,
     },
-    /// Lines that came after the limit, or were dropped on their way.
+    /// Lines that exceeded the limit or were dropped in transit.
     BizDropped {
         lines: u64,
     },
-    /// A completion of an older execution came late.
+    /// The completion of an earlier execution arrived late.
     StaleCompletion {
         action: Action,
     },
-    /// Somebody did something to the job or to one of its runs.
+    /// A user performed an operation on the job or on one of its runs.
     Act {
         act: JobAct,
         why: Why,
     },
 }
 
-/// What was done to a job by hand.
+/// A manual operation on a job, as recorded in the job log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum JobAct {
-    /// It has this revision now.
+    /// The job now has this revision.
     Updated(u32),
     Cancelled,
     Suspended,
     Resumed,
-    /// It runs now, as this run.
+    /// The job was triggered, which started this run.
     Triggered(RunId),
-    /// An ended run runs again, as this one.
+    /// A finished run was retried as this new run.
     Retried(RunId),
-    /// The execution shall stop.
+    /// This execution was asked to stop.
     Terminated(ExecutionId),
     /// The dead run was taken out of the dead queue.
     Dismissed,
 }
 
-/// Who asked for something, and for what reason.
+/// The client that requested an operation, and its reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Why {
-    /// The client session, if the request came in one.
+    /// The client session, if the request used one.
     pub by: Option<ClientId>,
-    /// In the asker's words; may be empty.
+    /// The caller's reason; may be empty.
     pub reason: String,
 }
 
@@ -423,24 +437,24 @@ impl Why {
     }
 }
 
-/// A TaskTracker by its group and identity.
+/// A TaskTracker, keyed by node group and identity.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TrackerRow {
     pub session: SessionId,
     pub start: u64,
     pub state: TrackerState,
-    /// When it came into this state.
+    /// When the TaskTracker entered this state.
     pub since: Timestamp,
-    /// How many executions it runs at a time, as it said.
+    /// The concurrency that the TaskTracker reported.
     pub capacity: u32,
     pub kinds: Vec<Kind>,
-    /// Set by an operator, and kept through all starts of its process until it is undrained.
+    /// Set by an operator. It survives restarts of the TaskTracker until the TaskTracker is undrained.
     pub drained: Option<Drained>,
-    /// How many executions it shall run at a time, if an operator said so; kept like `drained`.
+    /// The concurrency override, if an operator set one. Like `drained`, it survives restarts.
     pub slots: Option<u32>,
 }
 
-/// Who holds something back, why, and since when.
+/// Who paused a node group or drained a TaskTracker, when and why.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Hold {
     pub since: Timestamp,
@@ -448,11 +462,11 @@ pub struct Hold {
     pub reason: String,
 }
 
-/// A TaskTracker gets nothing new.
+/// The state of a drained TaskTracker, which gets no new runs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Drained {
     pub hold: Hold,
-    /// Its process shall end when nothing executes; a later start of it stays.
+    /// Whether the process should exit once it is idle. This does not apply to a later start of the process.
     pub leave: bool,
 }
 
@@ -462,15 +476,15 @@ pub enum TrackerState {
     Offline(OfflineReason),
 }
 
-/// A node came, or went.
+/// A node connected or disconnected.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct NodeEventRow {
     pub at: Timestamp,
     pub node_type: NodeType,
-    /// A JobTracker has none.
+    /// `None` for a JobTracker.
     pub node_group: Option<NodeGroup>,
     pub identity: Identity,
-    /// Which start of the node: a session; of a JobTracker its node id.
+    /// The session id or, for a JobTracker, the node id.
     pub id: u64,
     pub event: NodeEvent,
 }
@@ -488,15 +502,15 @@ pub enum NodeEvent {
     Offline(OfflineReason),
 }
 
-/// Lines of the job log that were written by one command, for their retention.
+/// The retention record of the job log lines that one command wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogAgeRow {
     pub at: Timestamp,
-    /// The last of them; the first is in the key.
+    /// The position of the last line. The position of the first line is in the key.
     pub last: Position,
 }
 
-/// Counters of a node group since the cluster began.
+/// The counters of a node group since the cluster was created.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct GroupRow {
     pub submitted: u64,
@@ -509,20 +523,23 @@ pub struct GroupRow {
     pub retried: u64,
     pub reclaimed: u64,
     pub stale: u64,
-    /// Executions by what their runners said: LTS's exeSuccessNum; so the next three.
+    /// This field and the next three count executions by the action that the runner reported, like LTS's
+    /// `exeSuccessNum`.
     pub exe_success: u64,
     pub exe_failed: u64,
     pub exe_later: u64,
     pub exe_exception: u64,
-    /// Lines of user code that the job log has not: beyond the limit, or dropped on their way.
+    /// Lines from user code that are missing from the job log because they exceeded the limit or were dropped
+    /// in transit.
     pub log_lines_dropped: u64,
-    /// Finished runs that are kept now.
+    /// The number of finished runs that are currently retained.
     pub kept: u64,
 }
 
-/// How one run ended, until a JobClient of a group has heard it. It is known by its run: there is one for each.
+/// The feedback for one finished run, stored until a JobClient of the group acknowledges it. The run id
+/// identifies it, since each run has at most one.
 ///
-/// It holds all that is told, since the run itself may be forgotten sooner.
+/// It holds everything that is delivered, because the run itself may be purged earlier.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FeedbackRow {
     pub node_group: NodeGroup,
@@ -536,45 +553,46 @@ pub struct FeedbackRow {
     pub executions: u32,
     /// The last execution, if there was one.
     pub execution: Option<ExecutionId>,
-    /// What the runner returned.
+    /// The value that the runner returned.
     pub result: Bytes,
     /// Why the run did not succeed.
     pub error: String,
     pub state: FeedbackState,
-    /// How often a handler failed since it was made, or since an operator wanted it told again.
+    /// The number of handler failures since the feedback was created or last retried by an operator.
     pub tries: u32,
-    /// What the last handler that failed said.
+    /// The error of the last handler that failed.
     pub handler_error: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum FeedbackState {
-    /// It is told to somebody from then on.
+    /// The feedback can be delivered from `next_try` on.
     Pending { next_try: Timestamp },
-    /// Its tries are used up: it waits for an operator.
+    /// The delivery attempts are exhausted, and the feedback waits for an operator.
     Dead { since: Timestamp },
 }
 
-/// Feedback of a group of JobClients since the cluster began: `made` is the sum of all the others.
+/// The feedback counters of a JobClient group since the cluster was created. `created` is the sum of all
+/// other fields except `failed`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FeedbackGroupRow {
     pub made: u64,
-    /// Waiting to be told now.
+    /// Currently waiting for delivery.
     pub pending: u64,
-    /// Dead letters now.
+    /// Currently dead letters.
     pub dead: u64,
     pub heard: u64,
-    /// Lost since a list was full.
+    /// Dropped because a list was full.
     pub dropped: u64,
-    /// Lost since nobody heard it in time.
+    /// Dropped because no JobClient acknowledged it in time.
     pub expired: u64,
-    /// Given up by an operator.
+    /// Discarded by an operator.
     pub discarded: u64,
-    /// Handlers that failed; no part of the sum.
+    /// The number of handler failures. It is not part of the sum.
     pub failed: u64,
 }
 
-/// One start of a JobClient.
+/// The session of one JobClient process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ClientRow {
     /// The highest sequence number seen.
@@ -583,7 +601,7 @@ pub struct ClientRow {
     pub last_used: Timestamp,
 }
 
-/// The first answer to a request, for its retries.
+/// The original reply to a request, stored so that retries get the same reply.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Answer {
     Submitted(Vec<SubmitAnswer>),
@@ -593,20 +611,20 @@ pub enum Answer {
     Refused(Refusal),
     Acted(ActAnswer),
     Updated(UpdateAnswer),
-    /// From feature level 2 on; so the others.
+    /// This variant and the following ones exist from feature level 2 on.
     Done,
     Switched(bool),
     FeedbackMoved(u32),
 }
 
-/// An answer by client session and sequence.
+/// A stored reply, keyed by client session and sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AnswerRow {
     pub asks: Fingerprint,
     pub answer: Answer,
 }
 
-/// An answer by request id.
+/// A stored reply, keyed by request id.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestRow {
     pub at: Timestamp,
@@ -614,29 +632,30 @@ pub struct RequestRow {
     pub answer: Answer,
 }
 
-/// What belongs to the whole machine.
+/// The global state of the state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetaRow {
-    /// Added to a log index to make ids; raised far above all that was seen by a restore into a new cluster.
+    /// Added to a log index to form ids. A restore into a new cluster raises it far above all ids used so
+    /// far.
     pub id_base: u64,
     /// The index of the last applied entry.
     pub applied: u64,
-    /// The greatest `at` seen.
+    /// Cluster time: the greatest `at` of all applied entries.
     pub now: Timestamp,
     /// A hash chained over each entry's write set.
     pub digest: u64,
     pub limits: Limits,
-    /// Which changes in what `apply` does are switched on: [`super::level`].
+    /// Determines the enabled behaviour of `apply`. See [`super::level`].
     pub feature_level: u32,
-    /// Where the last `Expire` stopped looking for old client sessions.
+    /// The session at which the last `Expire` stopped scanning for expired client sessions.
     pub clients_swept: ClientId,
-    /// How many events of nodes are kept.
+    /// The number of retained node events.
     pub node_events: u64,
-    /// What the written lines of the job log take, as `job_log::cost` counts.
+    /// The size of the stored job log lines, as computed by `job_log::line_bytes`.
     pub job_log_bytes: u64,
-    /// How many rows the series have.
+    /// The number of rows in the statistics tables.
     pub stats_rows: u64,
-    /// Which records of the audit are kept. From feature level 4 on, as [`MetaRow::added`] tells.
+    /// The range of retained audit records. It exists from feature level 4 on; see [`MetaRow::added`].
     #[serde(skip)]
     pub audit: AuditSpan,
     #[serde(skip)]
@@ -662,11 +681,12 @@ impl Default for MetaRow {
     }
 }
 
-/// What feature level 4 added, stored beside the rest.
+/// The fields that feature level 4 added. They are stored separately from the other fields.
 pub(super) type AddedToMeta = (AddedLimits, AuditSpan);
 
 impl MetaRow {
-    /// None while nothing of it is used, so that the row is what it was.
+    /// Returns the fields added by feature level 4, or `None` while they are unused, so that the stored bytes
+    /// stay unchanged.
     pub(super) fn added(&self) -> Option<AddedToMeta> {
         let is_used = self.limits.added().is_some() || self.audit != AuditSpan::default();
         is_used.then(|| (self.limits.added().unwrap_or_default(), self.audit))
@@ -677,7 +697,8 @@ impl MetaRow {
     }
 }
 
-/// As it was derived, and what was added only where it is used: releases compare their digests.
+/// Hashes the original fields as the derived implementation did, and newer fields only if they are used,
+/// because different releases compare their digests.
 impl Hash for MetaRow {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let MetaRow { id_base, applied, now, digest, limits, feature_level, clients_swept, .. } = self;
@@ -692,7 +713,7 @@ impl Hash for MetaRow {
 }
 
 impl GroupRow {
-    /// Each counter with that of another row. What is kept is no counter, and stays.
+    /// Combines each counter with the same counter of `other`. `retained` is a gauge and keeps its value.
     fn with(self, other: &GroupRow, join: impl Fn(u64, u64) -> u64) -> GroupRow {
         GroupRow {
             submitted: join(self.submitted, other.submitted),
@@ -714,17 +735,17 @@ impl GroupRow {
         }
     }
 
-    /// By how much the counters grew.
+    /// Returns the increase of each counter since `earlier`.
     pub fn since(self, earlier: &GroupRow) -> GroupRow {
         self.with(earlier, u64::saturating_sub)
     }
 
-    /// The sum of two growths.
+    /// Adds two sets of counter increases.
     pub fn plus(self, other: &GroupRow) -> GroupRow {
         self.with(other, u64::saturating_add)
     }
 
-    /// Counts what a runner said.
+    /// Counts an execution by the action that its runner reported.
     pub(crate) fn executed(&mut self, action: Action) {
         match action {
             Action::ExecuteSuccess => self.exe_success += 1,
@@ -736,7 +757,7 @@ impl GroupRow {
 }
 
 impl LiveRun {
-    /// The next execution starts with an empty log.
+    /// Resets the log counters, so that the next execution starts with an empty log.
     pub(super) fn reset_log(&mut self) {
         (self.log_lines, self.log_bytes, self.log_dropped) = (0, 0, None);
     }
@@ -747,7 +768,8 @@ impl TrackerRow {
         self.state == TrackerState::Online
     }
 
-    /// How many executions it may have at a time: what an operator said goes before what it said itself.
+    /// Returns the effective concurrency: 0 while drained, otherwise the operator's override or the reported
+    /// value.
     pub fn slots(&self) -> u32 {
         if self.drained.is_some() { 0 } else { self.slots.unwrap_or(self.capacity) }
     }

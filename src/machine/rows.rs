@@ -1,7 +1,8 @@
-//! Rows through layers: the active one, the sealed ones that are on their way to disk, the disk. Reads see the newest.
+//! Reads rows through the active write buffer, the sealed write buffers that are being flushed, and the disk.
+//! A read sees the newest version of each row.
 //!
-//! They are the tables' own, which change, or those of one moment: whoever reads many takes these along and holds up nobody
-//! who writes meanwhile.
+//! [`Rows`] is either the current, changing state of the tables or a point-in-time snapshot. Long reads use a
+//! snapshot so that they do not block writes.
 
 use std::collections::VecDeque;
 use std::ops::Bound;
@@ -21,7 +22,7 @@ use super::tables::decode;
 use super::task_ends::TaskEnds;
 use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 
-/// All rows, as they are or as they were at one moment.
+/// All rows, either current or as of one point in time.
 #[derive(Debug)]
 pub struct Rows<'a> {
     pub(super) base: Arc<dyn Base + 'a>,
@@ -30,7 +31,7 @@ pub struct Rows<'a> {
     pub(super) sealed: VecDeque<Arc<Layer>>,
     pub(super) task_ends: TaskEnds,
     pub(super) meta: MetaRow,
-    /// What the disk tells of jobs, once all of it was looked through.
+    /// The secondary index of the jobs on disk, once it has been fully built.
     pub(super) signs: Option<Arc<Signs>>,
 }
 
@@ -43,7 +44,8 @@ impl Rows<'static> {
 }
 
 impl Rows<'_> {
-    /// The same as they are now; `base` is the disk as it is now. What is active is copied, so it should be little.
+    /// Returns a point-in-time snapshot. `base` must be a snapshot of the disk at the same moment. The active
+    /// write buffer is copied, so it should be small.
     pub(super) fn frozen<'a>(&self, base: Arc<dyn Base + 'a>, signs: Option<Arc<Signs>>) -> Rows<'a> {
         let (active, sealed) = (self.active.changes(), self.sealed.clone());
         Rows { base, active, sealed, task_ends: TaskEnds::default(), meta: self.meta, signs }
@@ -60,7 +62,7 @@ impl Rows<'_> {
         }
     }
 
-    /// `None`: the layers do not know. `Some(None)`: there is no such row.
+    /// Returns `None` if no write buffer has an entry for the key, and `Some(None)` if the row is deleted.
     pub(super) fn in_layers(&self, key: &Key) -> Option<Option<&Row>> {
         self.newest_first().find_map(|layer| layer.get(key))
     }
@@ -74,7 +76,7 @@ impl Rows<'_> {
         self.base.get(&key.to_bytes())?.map(|bytes| decode(key, Bytes::from(bytes))).transpose()
     }
 
-    /// What the disk has under these keys, of which the layers do not know.
+    /// Reads from disk, in one batch, the keys for which no write buffer has an entry.
     pub(super) fn on_disk_together(
         &self,
         keys: impl Iterator<Item = Key>,
@@ -89,7 +91,7 @@ impl Rows<'_> {
         .collect()
     }
 
-    /// The rows under these keys, each in the place of its key: what lies together on disk is read together.
+    /// Returns the rows in the order of `keys`. The rows on disk are read in one batch.
     pub(super) fn get_together(&self, keys: &[Key]) -> Result<Vec<Option<Row>>, BaseError> {
         let mut rows = vec![None; keys.len()];
         let mut stored = Vec::new();
@@ -106,7 +108,8 @@ impl Rows<'_> {
         Ok(rows)
     }
 
-    /// The rows from `from` up to but without `to`, in the order of their keys. Bounded by whoever takes from it.
+    /// Iterates in key order from `from` up to, but excluding, `to`. The caller must limit how many rows it
+    /// takes.
     pub fn scan<'a>(
         &'a self,
         from: Bound<&Key>,
@@ -115,13 +118,14 @@ impl Rows<'_> {
         self.newest(from, to).map(whole)
     }
 
-    /// The same without reading them.
+    /// Like [`Rows::scan`], but without decoding the rows.
     pub(super) fn newest<'a>(&'a self, from: Bound<&Key>, to: &Key) -> Scan<'a> {
         Scan::forward(self.newest_first(), self.base.as_ref(), from, to)
     }
 
-    /// The parts of a range that are as the disk has them, but for rows that [went one by one](Self::gone); none if there are
-    /// others that the disk has not.
+    /// Returns the parts of a range that no range deletion covers. Their rows are the same as on disk, except
+    /// for [individually deleted rows](Self::deleted_keys). Returns `None` if a write buffer creates or
+    /// changes a row in the range.
     pub(super) fn left_on_disk(&self, from: &Key, to: &Key) -> Option<Vec<(Key, Key)>> {
         if self.newest_first().any(|layer| layer.adds_some(from, to)) {
             return None;
@@ -144,14 +148,15 @@ impl Rows<'_> {
         Some(left)
     }
 
-    /// Whether the layers have a job of a stretch, or a line of the job log about one, that the disk has not, or not so.
+    /// Whether a write buffer creates or changes a job in the id range, or a job log line about such a job.
     pub(super) fn adds_to_jobs(&self, Stretch { from, to, .. }: &Stretch) -> bool {
         let line = |job: &JobId| Key::JobLog(RunId { job: *job, number: 0 }, Position::MIN);
         let ranges = [(Key::Job(*from), Key::Job(*to)), (line(from), line(to))];
         self.newest_first().any(|layer| ranges.iter().any(|(from, to)| layer.adds_some(from, to)))
     }
 
-    /// The same for each range of a node group's task keys; the ranges are in their order.
+    /// For each range of a node group's task keys, returns whether a write buffer creates or changes a key in
+    /// it. The ranges must be sorted.
     pub(super) fn adds_to_tasks(&self, group: &NodeGroup, ranges: &[(TaskId, TaskId)]) -> Vec<bool> {
         let mut adds = vec![false; ranges.len()];
         let (Some((first, _)), Some((_, end))) = (ranges.first(), ranges.last()) else { return adds };
@@ -164,7 +169,7 @@ impl Rows<'_> {
         adds
     }
 
-    /// The keys of a range that went by themselves, as the disk has them, in order.
+    /// Returns the encoded keys in a range that the write buffers delete individually, in order.
     pub(super) fn gone(&self, from: &Key, to: &Key) -> Vec<Vec<u8>> {
         let rows = self.newest_first().flat_map(|layer| layer.range(Bound::Included(from), to));
         let mut gone: Vec<_> = rows.filter(|(_, row)| row.is_none()).map(|(key, _)| key.to_bytes()).collect();
@@ -172,7 +177,7 @@ impl Rows<'_> {
         gone
     }
 
-    /// The rows from `from` up to but without `to`, from the last one back. Bounded by whoever takes from it.
+    /// Iterates over the range `from..to` in reverse key order. The caller must limit how many rows it takes.
     pub fn scan_back<'a>(
         &'a self,
         from: &Key,
@@ -181,7 +186,8 @@ impl Rows<'_> {
         Scan::back(self.newest_first(), self.base.as_ref(), from, to).map(whole)
     }
 
-    /// What is known of jobs, of the disk and of each layer; none as long as the disk was not looked through.
+    /// Returns the secondary indexes of each write buffer and of the disk, or `None` while the disk's index
+    /// is being built.
     pub(super) fn signs(&self) -> Option<Vec<&Signs>> {
         let on_disk = self.signs.as_deref()?;
         Some(self.newest_first().map(Layer::signs).chain([on_disk]).collect())
@@ -191,7 +197,8 @@ impl Rows<'_> {
         std::iter::once(&self.active).chain(self.sealed.iter().rev().map(Arc::as_ref))
     }
 
-    /// When the first run of a group from `from` on ended; now, if there is none.
+    /// Returns the end time of the group's first run that finished at or after `from`, or the current time if
+    /// there is none.
     pub(super) fn first_finished(&self, group: &NodeGroup, from: Timestamp) -> Result<Timestamp, BaseError> {
         let finished = |at| Key::Finished(group.clone(), at, RunId::default());
         let first = self.scan(Bound::Included(&finished(from)), &finished(Timestamp::MAX)).next();

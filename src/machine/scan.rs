@@ -1,4 +1,5 @@
-//! A range of rows, either way: the newest of each key, from the layers over the disk, without the deleted ones.
+//! A merging iterator over a key range, in either direction. It returns the newest version of each row from
+//! the write buffers and the disk, and omits deleted rows.
 
 use std::cmp::Ordering;
 use std::iter::Peekable;
@@ -13,9 +14,9 @@ use super::layer::Layer;
 use super::row::Row;
 use super::tables::{decode, read_key};
 
-/// Rows that a scan reads from disk at a time.
+/// The number of rows that a scan reads from disk at a time.
 const SCAN_CHUNK: usize = 256;
-/// Rows that it reads at first: many scans look for a few rows only.
+/// The size of the first read. It is small because many scans need only a few rows.
 const SCAN_FIRST: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +26,7 @@ enum Way {
 }
 
 impl Way {
-    /// Which of two keys comes first.
+    /// Compares two keys in scan order.
     fn order(self, one: &Key, other: &Key) -> Ordering {
         match self {
             Way::Forward => one.cmp(other),
@@ -36,7 +37,7 @@ impl Way {
 
 type LayerRows<'a> = Box<dyn Iterator<Item = (Key, Option<&'a Row>)> + 'a>;
 
-/// What a layer has of the range, and what it hides of those below it.
+/// One write buffer's rows in the range, and its range deletions, which hide older rows.
 struct Part<'a> {
     rows: Peekable<LayerRows<'a>>,
     cleared: &'a Cleared,
@@ -48,7 +49,7 @@ impl<'a> Part<'a> {
     }
 }
 
-/// The layers, newest first, over the disk.
+/// A scan that merges the write buffers, newest first, with the disk.
 pub(super) struct Scan<'a> {
     way: Way,
     layers: Vec<Part<'a>>,
@@ -72,7 +73,7 @@ impl<'a> Scan<'a> {
         from: &Key,
         to: &Key,
     ) -> Scan<'a> {
-        // A range whose end is not after its start would panic.
+        // An inverted range would panic.
         let from = from.min(to);
         let part =
             |layer: &'a Layer| Part::new(layer, Box::new(layer.range(Bound::Included(from), to).rev()));
@@ -85,14 +86,14 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// The newest of a row, where it is.
+/// The newest version of a row, which is still encoded if it is on disk.
 pub(super) enum Newest<'a> {
     InLayer(&'a Row),
     OnDisk(Vec<u8>),
 }
 
 impl Newest<'_> {
-    /// All of it.
+    /// Returns the decoded row.
     pub(super) fn read(self, key: &Key) -> Result<Row, BaseError> {
         match self {
             Newest::InLayer(row) => Ok(row.clone()),
@@ -137,17 +138,17 @@ impl<'a> Iterator for Scan<'a> {
     }
 }
 
-/// A scan of the disk in bounded chunks, so that no iterator of the disk lives for long.
+/// Scans the disk in bounded chunks, so that no storage iterator stays open for long.
 struct DiskScan<'a> {
     base: &'a dyn Base,
     way: Way,
-    /// What is left of the range.
+    /// The remaining part of the range.
     from: Vec<u8>,
     to: Vec<u8>,
     chunk: std::vec::IntoIter<RawRow>,
     chunk_rows: usize,
     ended: bool,
-    /// What the layers hide.
+    /// The range deletions of the write buffers.
     cleared: Vec<&'a Cleared>,
 }
 
@@ -187,7 +188,7 @@ impl<'a> DiskScan<'a> {
         Ok(())
     }
 
-    /// The next row on disk, whether a layer hides it or not.
+    /// Returns the next row on disk, even if a write buffer hides it.
     fn next_stored(&mut self) -> Option<Result<(Key, Vec<u8>), BaseError>> {
         if self.chunk.len() == 0
             && !self.ended
@@ -200,7 +201,7 @@ impl<'a> DiskScan<'a> {
         Some(read_key(&key).map(|key| (key, row)))
     }
 
-    /// Passes over a range that a layer hides, of which the disk may still have thousands of rows.
+    /// Skips a deleted range, of which the disk may still have thousands of rows.
     fn pass_over(&mut self, from: &Key, to: &Key) {
         let (from, to) = (from.to_bytes(), to.to_bytes());
         let hidden = self.chunk.as_slice().iter().take_while(|(key, _)| (&from..&to).contains(&key)).count();

@@ -1,7 +1,9 @@
-//! Series: what the rows of minutes say over a stretch of time, in steps. The names are LTS's where LTS had the thing.
+//! Time series: queries that aggregate the per-minute statistics rows over a time range, in steps. A series
+//! has its LTS name if LTS has an equivalent.
 //!
-//! Counts of a step add up; of what stands at the end of a minute (queues, memory) a step has the greatest; quantiles are of
-//! all spans of a step. Over groups and nodes counts and stands add up too. A step in which nothing was told has no point.
+//! Within a step, counters are summed, gauges (such as queue depths and memory) take their maximum, and
+//! percentiles cover all durations of the step. Across node groups and nodes, both counters and gauges are
+//! summed. A step without samples has no point.
 
 use std::ops::Bound;
 
@@ -12,12 +14,12 @@ use super::rows::Rows;
 use super::stats::{GroupStats, Histogram, JobTrackerStats, MINUTE, TrackerStats, minute_of};
 use crate::domain::{FieldError, Identity, Millis, NodeGroup, Timestamp};
 
-/// Points of one series in one answer.
+/// The maximum number of points of one series in one response.
 pub const POINTS_MAX: u64 = 10_000;
-/// Minutes that are read at a time.
+/// The number of minutes that are read at a time.
 const CHUNK_MINUTES: u64 = 60;
 
-/// What a series is of.
+/// The kind of entity that a series describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Of {
     NodeGroup,
@@ -25,7 +27,7 @@ pub enum Of {
     JobTracker,
 }
 
-/// How a series is called, and what it tells.
+/// The name and description of a series.
 #[derive(Debug)]
 pub struct Series {
     pub name: &'static str,
@@ -36,13 +38,13 @@ pub struct Series {
     take: Take,
 }
 
-/// Where its values are, and how they are joined.
+/// Where the values of a series come from, and how they are aggregated.
 #[derive(Clone, Copy, Debug)]
 enum Take {
     GroupCount(fn(&GroupRow) -> u64),
     GroupStand(fn(&GroupStats) -> u64),
     GroupSpans(fn(&GroupStats) -> &Histogram, u64),
-    /// The oldest of all groups, not their sum.
+    /// A gauge that takes the maximum across node groups instead of the sum.
     GroupMost(fn(&GroupStats) -> u64),
     TrackerCount(fn(&TrackerStats) -> u64),
     TrackerStand(fn(&TrackerStats) -> u64),
@@ -70,178 +72,178 @@ pub const SERIES: &[Series] = &[
         "exeSuccessNum",
         Take::GroupCount(|it| it.exe_success),
         "count",
-        "executions that said EXECUTE_SUCCESS",
+        "executions that returned EXECUTE_SUCCESS",
     ),
     group(
         "exeFailedNum",
         Take::GroupCount(|it| it.exe_failed),
         "count",
-        "executions that said EXECUTE_FAILED",
+        "executions that returned EXECUTE_FAILED",
     ),
-    group("exeLaterNum", Take::GroupCount(|it| it.exe_later), "count", "executions that said EXECUTE_LATER"),
+    group("exeLaterNum", Take::GroupCount(|it| it.exe_later), "count", "executions that returned EXECUTE_LATER"),
     group(
         "exeExceptionNum",
         Take::GroupCount(|it| it.exe_exception),
         "count",
-        "executions that said EXECUTE_EXCEPTION",
+        "executions that returned EXECUTE_EXCEPTION",
     ),
     group(
         "fixExecutingJobNum",
         Take::GroupCount(|it| it.reclaimed),
         "count",
-        "executions taken back from TaskTrackers that were gone",
+        "executions reclaimed from lost TaskTrackers",
     ),
-    group("succeeded", Take::GroupCount(|it| it.succeeded), "count", "runs that ended with success"),
-    group("failed", Take::GroupCount(|it| it.failed), "count", "runs that failed for good"),
-    group("dead", Take::GroupCount(|it| it.dead), "count", "runs whose retries or reclaims were used up"),
+    group("succeeded", Take::GroupCount(|it| it.succeeded), "count", "runs that succeeded"),
+    group("failed", Take::GroupCount(|it| it.failed), "count", "runs that failed permanently"),
+    group("dead", Take::GroupCount(|it| it.dead), "count", "runs that exhausted their retries or reclaims"),
     group("cancelled", Take::GroupCount(|it| it.cancelled), "count", "runs that were cancelled"),
     group(
         "skipped",
         Take::GroupCount(|it| it.skipped),
         "count",
-        "instants that never ran, by a policy of their job",
+        "occurrences skipped because of a policy of their job",
     ),
-    group("retried", Take::GroupCount(|it| it.retried), "count", "retries planned"),
+    group("retried", Take::GroupCount(|it| it.retried), "count", "retries scheduled"),
     group(
         "stale",
         Take::GroupCount(|it| it.stale),
         "count",
-        "results of older executions, which changed nothing",
+        "ignored results of outdated executions",
     ),
     group(
         "logLinesDropped",
         Take::GroupCount(|it| it.log_lines_dropped),
         "count",
-        "lines of user code that the job log has not",
+        "log lines of user code that were dropped",
     ),
     group("waiting", Take::GroupStand(|it| it.waiting), "count", "runs not due yet, or waiting for a retry"),
-    group("ready", Take::GroupStand(|it| it.ready), "count", "runs that may be dispatched"),
-    group("executing", Take::GroupStand(|it| it.executing), "count", "runs that execute"),
+    group("ready", Take::GroupStand(|it| it.ready), "count", "runs ready for dispatch"),
+    group("executing", Take::GroupStand(|it| it.executing), "count", "runs that are executing"),
     group(
         "oldestReady",
         Take::GroupMost(|it| it.oldest_ready.get()),
         "ms",
-        "for how long the oldest of what is dispatched next had been ready",
+        "how long the oldest run at the head of the queue had been ready",
     ),
     group(
         "waitP50",
         Take::GroupSpans(|it| &it.wait, 50),
         "ms",
-        "from due to the first dispatch: half of the runs waited no longer",
+        "p50 of the time from when a run is due to its first dispatch",
     ),
-    group("waitP90", Take::GroupSpans(|it| &it.wait, 90), "ms", "the same for nine in ten"),
-    group("waitP99", Take::GroupSpans(|it| &it.wait, 99), "ms", "the same for 99 in a hundred"),
+    group("waitP90", Take::GroupSpans(|it| &it.wait, 90), "ms", "p90 of the time from when a run is due to its first dispatch"),
+    group("waitP99", Take::GroupSpans(|it| &it.wait, 99), "ms", "p99 of the time from when a run is due to its first dispatch"),
     group(
         "runP50",
         Take::GroupSpans(|it| &it.run, 50),
         "ms",
-        "from begin to end of an execution, by its TaskTracker's clock: half took no longer",
+        "p50 of execution time, measured by the TaskTracker",
     ),
-    group("runP90", Take::GroupSpans(|it| &it.run, 90), "ms", "the same for nine in ten"),
-    group("runP99", Take::GroupSpans(|it| &it.run, 99), "ms", "the same for 99 in a hundred"),
+    group("runP90", Take::GroupSpans(|it| &it.run, 90), "ms", "p90 of execution time, measured by the TaskTracker"),
+    group("runP99", Take::GroupSpans(|it| &it.run, 99), "ms", "p99 of execution time, measured by the TaskTracker"),
     group(
         "cronLatenessP50",
         Take::GroupSpans(|it| &it.cron_lateness, 50),
         "ms",
-        "the wait of cron runs alone: half were no later",
+        "p50 of the time from a cron run's scheduled time to its first dispatch",
     ),
-    group("cronLatenessP90", Take::GroupSpans(|it| &it.cron_lateness, 90), "ms", "the same for nine in ten"),
+    group("cronLatenessP90", Take::GroupSpans(|it| &it.cron_lateness, 90), "ms", "p90 of the time from a cron run's scheduled time to its first dispatch"),
     group(
         "cronLatenessP99",
         Take::GroupSpans(|it| &it.cron_lateness, 99),
         "ms",
-        "the same for 99 in a hundred",
+        "p99 of the time from a cron run's scheduled time to its first dispatch",
     ),
     tracker(
         "exeSuccessNum",
         Take::TrackerCount(|it| it.exe_success),
         "count",
-        "executions that said EXECUTE_SUCCESS",
+        "executions that returned EXECUTE_SUCCESS",
     ),
     tracker(
         "exeFailedNum",
         Take::TrackerCount(|it| it.exe_failed),
         "count",
-        "executions that said EXECUTE_FAILED",
+        "executions that returned EXECUTE_FAILED",
     ),
     tracker(
         "exeLaterNum",
         Take::TrackerCount(|it| it.exe_later),
         "count",
-        "executions that said EXECUTE_LATER",
+        "executions that returned EXECUTE_LATER",
     ),
     tracker(
         "exeExceptionNum",
         Take::TrackerCount(|it| it.exe_exception),
         "count",
-        "executions that said EXECUTE_EXCEPTION",
+        "executions that returned EXECUTE_EXCEPTION",
     ),
     tracker(
         "totalRunningTime",
         Take::TrackerCount(|it| it.running_time.get()),
         "ms",
-        "running time of the executions that ended",
+        "total running time of finished executions",
     ),
     tracker(
         "failStoreBytes",
         Take::TrackerStand(|it| it.fail_store_bytes),
         "bytes",
-        "results that are not acknowledged, in the FailStore",
+        "size of the unacknowledged results in the FailStore",
     ),
-    tracker("running", Take::TrackerStand(|it| it.running), "count", "executions that run"),
-    tracker("slots", Take::TrackerStand(|it| it.slots), "count", "executions that it runs at a time"),
+    tracker("running", Take::TrackerStand(|it| it.running), "count", "executions in progress"),
+    tracker("slots", Take::TrackerStand(|it| it.slots), "count", "concurrency of the TaskTracker"),
     tracker(
         "memoryBytes",
         Take::TrackerStand(|it| it.process.memory_bytes),
         "bytes",
         "memory of the process",
     ),
-    tracker("cpuTime", Take::TrackerCount(|it| it.process.cpu.get()), "ms", "processor time used"),
+    tracker("cpuTime", Take::TrackerCount(|it| it.process.cpu.get()), "ms", "CPU time used"),
     tracker("threads", Take::TrackerStand(|it| it.process.threads), "count", "threads of the process"),
-    tracker("tasks", Take::TrackerStand(|it| it.process.tasks), "count", "tasks of the runtime"),
-    tracker("openFiles", Take::TrackerStand(|it| it.process.open_files), "count", "file descriptors"),
+    tracker("tasks", Take::TrackerStand(|it| it.process.tasks), "count", "tasks of the async runtime"),
+    tracker("openFiles", Take::TrackerStand(|it| it.process.open_files), "count", "open file descriptors"),
     jobtracker(
         "memoryBytes",
         Take::JobTrackerStand(|it| it.process.memory_bytes),
         "bytes",
         "memory of the process",
     ),
-    jobtracker("cpuTime", Take::JobTrackerCount(|it| it.process.cpu.get()), "ms", "processor time used"),
+    jobtracker("cpuTime", Take::JobTrackerCount(|it| it.process.cpu.get()), "ms", "CPU time used"),
     jobtracker("threads", Take::JobTrackerStand(|it| it.process.threads), "count", "threads of the process"),
-    jobtracker("tasks", Take::JobTrackerStand(|it| it.process.tasks), "count", "tasks of the runtime"),
-    jobtracker("openFiles", Take::JobTrackerStand(|it| it.process.open_files), "count", "file descriptors"),
+    jobtracker("tasks", Take::JobTrackerStand(|it| it.process.tasks), "count", "tasks of the async runtime"),
+    jobtracker("openFiles", Take::JobTrackerStand(|it| it.process.open_files), "count", "open file descriptors"),
     jobtracker(
         "memtableBytes",
         Take::JobTrackerStand(|it| it.memtable_bytes),
         "bytes",
-        "RocksDB's memtables, of log and state",
+        "size of RocksDB's memtables for the log and the state",
     ),
     jobtracker(
         "blockCacheBytes",
         Take::JobTrackerStand(|it| it.block_cache_bytes),
         "bytes",
-        "RocksDB's block caches",
+        "size of RocksDB's block caches",
     ),
-    jobtracker("sstBytes", Take::JobTrackerStand(|it| it.sst_bytes), "bytes", "RocksDB's files"),
+    jobtracker("sstBytes", Take::JobTrackerStand(|it| it.sst_bytes), "bytes", "size of RocksDB's SST files"),
     jobtracker(
         "pendingCompactionBytes",
         Take::JobTrackerStand(|it| it.pending_compaction_bytes),
         "bytes",
-        "what RocksDB has still to compact",
+        "bytes that RocksDB has yet to compact",
     ),
     jobtracker(
         "applyLag",
         Take::JobTrackerStand(|it| it.apply_lag),
         "count",
-        "entries committed and not applied",
+        "log entries that are committed but not yet applied",
     ),
 ];
 
 impl Rows<'_> {
-    /// What a TaskTracker told last, within so many minutes.
+    /// Returns a TaskTracker's newest sample within the last `minutes` minutes.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn newest_sample(
         &self,
         group: &NodeGroup,
@@ -261,14 +263,14 @@ impl Rows<'_> {
     }
 }
 
-/// What is asked.
+/// A time series query.
 #[derive(Clone, Debug)]
 pub struct Query {
     pub of: Of,
     pub series: Vec<&'static Series>,
-    /// Of a node group, or of its TaskTrackers; else of all.
+    /// Restricts the query to one node group or its TaskTrackers. `None` covers all groups.
     pub node_group: Option<NodeGroup>,
-    /// Of one TaskTracker or JobTracker; else of all together.
+    /// Restricts the query to one TaskTracker or JobTracker. `None` aggregates all of them.
     pub identity: Option<Identity>,
     from: Timestamp,
     steps: u64,
@@ -276,13 +278,15 @@ pub struct Query {
 }
 
 impl Query {
-    /// All series of that sort, in whole minutes from the one that `from` is in up to and without `to`.
+    /// Creates a query for all series of one kind of entity, from the start of the minute that contains
+    /// `from` up to, but excluding, `to`.
     ///
     /// # Errors
-    /// If the stretch or the step cannot be answered.
+    /// Fails if the step is not a whole number of minutes, the time range is empty, or there would be too
+    /// many points.
     pub fn new(of: Of, from: Timestamp, to: Timestamp, step: Millis) -> Result<Query, FieldError> {
         if step.is_zero() || !step.get().is_multiple_of(MINUTE.get()) {
-            return Err(FieldError::new("step", format!("is {step}; whole minutes, at least one")));
+            return Err(FieldError::new("step", format!("is {step}; it must be a whole number of minutes, at least one")));
         }
         let from = minute_of(from);
         let steps = to.since(from).get().div_ceil(step.get());
@@ -290,17 +294,18 @@ impl Query {
             return Err(FieldError::new("to", format!("is {to}, which is not after `from`, {from}")));
         }
         if steps > POINTS_MAX {
-            let problem = format!("is {step}, which makes {steps} points; at most {POINTS_MAX}");
+            let problem = format!("is {step}, which makes {steps} points; the maximum is {POINTS_MAX}, so use a \
+             larger step or a shorter time range");
             return Err(FieldError::new("step", problem));
         }
         let series = SERIES.iter().filter(|series| series.of == of).collect();
         Ok(Query { of, series, node_group: None, identity: None, from, steps, step })
     }
 
-    /// Only these series.
+    /// Restricts the query to the named series. An empty list keeps all of them.
     ///
     /// # Errors
-    /// Names the one that does not exist.
+    /// Fails if a name is unknown.
     pub fn only(mut self, names: &[String]) -> Result<Query, FieldError> {
         if names.is_empty() {
             return Ok(self);
@@ -309,7 +314,7 @@ impl Query {
             let found = self.series.iter().find(|series| series.name.eq_ignore_ascii_case(name));
             found.copied().ok_or_else(|| {
                 let known: Vec<&str> = self.series.iter().map(|series| series.name).collect();
-                FieldError::new("names", format!("has {name:?}; there are {}", known.join(", ")))
+                FieldError::new("names", format!("has {name:?}, which is not a known series; use one of {}", known.join(", ")))
             })
         };
         self.series = names.iter().map(find).collect::<Result<_, _>>()?;
@@ -321,12 +326,12 @@ impl Query {
     }
 }
 
-/// What was read so far, a step a place.
+/// Runs a query incrementally and holds the aggregates so far.
 #[derive(Debug)]
 pub struct Reading {
     query: Query,
     next: Timestamp,
-    /// For each series, its steps.
+    /// For each series, one aggregate per step.
     sums: Vec<Vec<Sum>>,
 }
 
@@ -334,7 +339,7 @@ pub struct Reading {
 struct Sum {
     is_told: bool,
     total: u64,
-    /// The minute that is being read, and what stood at its end.
+    /// The minute that is being read. `gauge` is the sum of that minute's gauge values.
     minute: Timestamp,
     stood: u64,
     most: u64,
@@ -343,15 +348,15 @@ struct Sum {
 
 impl Reading {
     pub fn new(query: Query) -> Reading {
-        let steps = usize::try_from(query.steps).expect("at most POINTS_MAX");
+        let steps = usize::try_from(query.steps).expect("a query has at most POINTS_MAX steps");
         let sums = query.series.iter().map(|_| vec![Sum::default(); steps]).collect();
         Reading { next: query.from, query, sums }
     }
 
-    /// Reads on, an hour at a time; false at the end.
+    /// Reads the next hour. Returns false when the end of the time range is reached.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn read(&mut self, rows: &Rows<'_>) -> Result<bool, BaseError> {
         let from = self.next;
         let to = (from + Millis::new(CHUNK_MINUTES * MINUTE.get())).min(self.query.end());
@@ -407,7 +412,7 @@ impl Reading {
             }
         }
         let place = minute.since(self.query.from).get() / self.query.step.get();
-        let place = usize::try_from(place).expect("at most POINTS_MAX");
+        let place = usize::try_from(place).expect("a query has at most POINTS_MAX steps");
         for (series, sums) in self.query.series.iter().zip(&mut self.sums) {
             if let Some(sum) = sums.get_mut(place) {
                 sum.add(series.take, minute, row);
@@ -415,7 +420,7 @@ impl Reading {
         }
     }
 
-    /// Each series with its points; the time of a point is that at which its step begins.
+    /// Returns each series with its points. The time of a point is the start of its step.
     pub fn points(self) -> Vec<(&'static Series, Vec<(Timestamp, u64)>)> {
         let (from, step) = (self.query.from, self.query.step.get());
         let at = |place: usize| from + Millis::new(step.saturating_mul(place as u64));
@@ -476,7 +481,7 @@ mod tests {
     fn names_are_of_one_thing_each() {
         for (place, series) in SERIES.iter().enumerate() {
             let same = |other: &&Series| (other.name, other.of) == (series.name, series.of);
-            assert_eq!(SERIES.iter().filter(same).count(), 1, "{} is there twice", series.name);
+            assert_eq!(SERIES.iter().filter(same).count(), 1, "{} is defined twice", series.name);
             assert!(["count", "ms", "bytes"].contains(&series.unit), "{place}: {}", series.unit);
         }
     }
@@ -494,7 +499,7 @@ mod tests {
                 .and_then(|it| it.only(&["jobs".into()]))
                 .map(|_| ()),
         ];
-        let told: Vec<String> = wrong.into_iter().map(|it| it.expect_err("is wrong").to_string()).collect();
+        let told: Vec<String> = wrong.into_iter().map(|it| it.expect_err("the query is invalid").to_string()).collect();
         let begins = [
             "step: is 0ms",
             "step: is 90s",

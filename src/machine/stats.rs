@@ -1,8 +1,9 @@
-//! What is told of a minute: the rows of the series, and how spans of time are counted by their size.
+//! The per-minute statistics rows behind the time series, and the histogram of durations.
 //!
-//! A row of a node group has what its counters grew by since its last row, whenever that was: the tables remember where
-//! they stood then, so nothing is lost or counted twice, whoever led meanwhile, and the rows add up to the counters.
-//! Spans are counted in a [`Histogram`], which adds up over minutes and groups as a quantile would not.
+//! A node group's row holds the increase of its counters since its previous row, however long ago that was.
+//! The tables store the counters as of that row, so nothing is lost or counted twice across leader changes,
+//! and the rows add up to the counters. Durations are stored as a [`Histogram`] because, unlike percentiles,
+//! histograms can be merged across minutes and groups.
 
 use std::collections::BTreeMap;
 
@@ -11,22 +12,23 @@ use serde::{Deserialize, Serialize};
 use super::row::GroupRow;
 use crate::domain::{Millis, Timestamp};
 
-/// What series are made of.
+/// The sampling interval.
 pub const MINUTE: Millis = Millis::from_secs(60);
-/// Samples of each sort in one `Stats`; what is beyond it is not kept.
+/// The maximum number of samples of each kind in one `Stats` command. Further samples are dropped.
 pub const SAMPLES_MAX: usize = 512;
-/// Each power of two has so many buckets: the bound of one is at most an eighth above what is in it.
+/// The number of buckets per power of two. A bucket's upper bound is at most an eighth greater than any value
+/// in it.
 const STEPS: u64 = 8;
 const STEP_BITS: u32 = STEPS.ilog2();
-/// That of `u64::MAX`.
+/// The bucket of `u64::MAX`.
 const LAST_BUCKET: u16 = 495;
 
-/// The beginning of the minute that `at` is in.
+/// Returns the start of the minute that contains `at`.
 pub fn minute_of(at: Timestamp) -> Timestamp {
     Timestamp::from_millis(at.as_millis() - at.as_millis() % MINUTE.get())
 }
 
-/// How many spans there were of each size, in steps of at most an eighth.
+/// A log-linear histogram of durations with a relative error of at most an eighth.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Histogram(BTreeMap<u16, u64>);
 
@@ -51,7 +53,7 @@ impl Histogram {
         self.0.values().fold(0, |sum, count| sum.saturating_add(*count))
     }
 
-    /// A span that so many of a hundred are not longer than, rounded up by at most an eighth; none of nothing.
+    /// Returns the given percentile, rounded up by at most an eighth, or `None` if the histogram is empty.
     pub fn quantile(&self, percent: u64) -> Option<Millis> {
         let count = self.count();
         let rank =
@@ -67,14 +69,15 @@ impl Histogram {
     }
 }
 
-/// Spans below eight milliseconds have a bucket each; above, each power of two has eight.
+/// Returns the bucket of a duration. Durations below eight milliseconds have one bucket each; above that,
+/// each power of two has eight buckets.
 fn bucket(ms: u64) -> u16 {
     let power = u64::from(ms.max(1).ilog2().saturating_sub(STEP_BITS));
     let bucket = if ms < STEPS { ms } else { (power + 1) * STEPS + (ms >> power) - STEPS };
-    u16::try_from(bucket).expect("64 powers of 8 steps fit")
+    u16::try_from(bucket).expect("64 powers of two with 8 buckets each fit in a u16")
 }
 
-/// The longest span of a bucket.
+/// Returns the longest duration in a bucket.
 fn upper(bucket: u16) -> u64 {
     let bucket = u64::from(bucket.min(LAST_BUCKET));
     if bucket < STEPS {
@@ -82,46 +85,46 @@ fn upper(bucket: u16) -> u64 {
     }
     let (power, step) = (bucket / STEPS - 1, bucket % STEPS + STEPS);
     let next = (u128::from(step) + 1) << power;
-    u64::try_from(next - 1).expect("the last bucket ends with the last number")
+    u64::try_from(next - 1).expect("the last bucket ends at u64::MAX")
 }
 
-/// What a process used in a minute, and what it had at its end.
+/// The resource usage of a process: CPU time during a minute, and gauges at its end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ProcessStats {
     pub memory_bytes: u64,
-    /// Processor time within the minute.
+    /// CPU time used during the minute.
     pub cpu: Millis,
     pub threads: u64,
     pub tasks: u64,
     pub open_files: u64,
 }
 
-/// A node group at the end of a minute.
+/// The statistics of a node group at the end of a minute.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct GroupStats {
-    /// By how much the counters grew since the last row; of what is kept, how much there is.
+    /// The increase of each counter since the previous row. The number of retained runs is an absolute value.
     pub counts: GroupRow,
     pub waiting: u64,
     pub ready: u64,
     pub executing: u64,
-    /// How long the oldest of those that are next had been ready.
+    /// How long the oldest run at the head of the queue had been ready.
     pub oldest_ready: Millis,
-    /// From due to the first dispatch, of what was dispatched.
+    /// The time from due to first dispatch, for the runs that were dispatched.
     pub wait: Histogram,
-    /// Of executions that ended, as their TaskTrackers measured it.
+    /// The duration of finished executions, as measured by their TaskTrackers.
     pub run: Histogram,
-    /// The wait of cron runs alone.
+    /// Like `wait`, but for cron runs only.
     pub cron_lateness: Histogram,
 }
 
-/// What a TaskTracker did in a minute, under LTS's names, and how it stood at its end.
+/// The statistics of a TaskTracker: counters for one minute, named as in LTS, and gauges at its end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TrackerStats {
     pub exe_success: u64,
     pub exe_failed: u64,
     pub exe_later: u64,
     pub exe_exception: u64,
-    /// Of all executions that ended in the minute.
+    /// The total duration of the executions that finished during the minute.
     pub running_time: Millis,
     pub fail_store_bytes: u64,
     pub running: u64,
@@ -129,7 +132,7 @@ pub struct TrackerStats {
     pub process: ProcessStats,
 }
 
-/// How a JobTracker stood at the end of a minute.
+/// The statistics of a JobTracker at the end of a minute.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct JobTrackerStats {
     pub process: ProcessStats,
@@ -137,7 +140,7 @@ pub struct JobTrackerStats {
     pub block_cache_bytes: u64,
     pub sst_bytes: u64,
     pub pending_compaction_bytes: u64,
-    /// Entries of the log that were committed and not applied.
+    /// Log entries that were committed but not yet applied.
     pub apply_lag: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Why an execution is told to stop, for its TaskTracker: in the words of whoever asked for it.
+//! Finds the reason that is sent to a TaskTracker when an execution must stop.
 
 use super::base::BaseError;
 use super::key::Key;
@@ -6,19 +6,21 @@ use super::row::{JobAct, JobLogKind, Row, Stop};
 use super::tables::Tables;
 use crate::domain::{ExecutionId, Position, RunId};
 
-/// Lines of the job log that are looked at, from the last one back: it was asked for lately.
+/// The number of most recent job log lines to search. That is enough because the stop was requested recently.
 const LINES_MAX: usize = 256;
 
 impl Tables {
+    /// Returns the reason that the requester of the stop gave, or a default text.
+    ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk fails.
     pub fn why_stopped(&self, run: RunId, execution: ExecutionId) -> Result<String, BaseError> {
         let live = self.live_run(run)?;
         let live = live.filter(|live| live.execution().is_some_and(|(current, _)| current == execution));
         let (about, act, otherwise) = match live.and_then(|live| live.stop) {
             Some(Stop::Terminate) => (run, JobAct::Terminated(execution), "by an operator"),
             Some(Stop::Cancel) => (RunId::of_whole(run.job), JobAct::Cancelled, "cancelled"),
-            None => return Ok("taken back".to_owned()),
+            None => return Ok("reclaimed".to_owned()),
         };
         let reason = self.last_reason(about, act)?.filter(|reason| !reason.is_empty());
         Ok(reason.unwrap_or_else(|| otherwise.to_owned()))

@@ -1,6 +1,7 @@
-//! The rows, and what is known of them in memory: the indexes, and how many runs each node group keeps.
+//! The rows together with the in-memory state derived from them: the indexes and the retained run counts of
+//! each node group.
 //!
-//! Writes go to the active layer only, command by command, each as a whole.
+//! Writes go only to the active write buffer, one whole command at a time.
 
 use std::ops::{Bound, Deref};
 use std::sync::Arc;
@@ -21,20 +22,21 @@ use super::rows::Rows;
 use super::writes::Write;
 use crate::domain::{ExecutionId, Identity, JobId, NodeGroup, Timestamp};
 
-/// Rows of the active layer that are copied for a reader. What is more goes on its way to disk first.
+/// The maximum number of rows of the active write buffer that are copied for a snapshot. A larger buffer must
+/// be sealed first.
 const COPIED_MAX: usize = 1_024;
 
 #[derive(Debug)]
 pub struct Tables {
     pub(super) rows: Rows<'static>,
-    /// The disk has what entries up to here changed, and nothing of later ones.
+    /// The disk contains the changes of all entries up to this index, and of no later entry.
     flushed: u64,
     pub(super) kept_runs: KeptRuns,
     pub(super) indexes: Indexes,
     catalogue: Arc<Catalogue>,
 }
 
-/// All that reads rows is there for those of one moment too.
+/// Every read method of [`Rows`] works on the current tables as well as on a snapshot.
 impl Deref for Tables {
     type Target = Rows<'static>;
 
@@ -44,7 +46,7 @@ impl Deref for Tables {
 }
 
 impl Tables {
-    /// Reads the meta row and rebuilds the indexes from the live rows.
+    /// Reads the meta row and rebuilds the indexes from the active rows.
     pub(super) fn open(base: Arc<dyn Base>) -> Result<Tables, BaseError> {
         let (kept_runs, indexes) = (KeptRuns::default(), Indexes::default());
         let catalogue = Arc::default();
@@ -71,32 +73,36 @@ impl Tables {
         Ok(kept)
     }
 
-    /// Whether the disk may have rows of this job, which its id tells: most of what starts was submitted just now.
+    /// Whether the disk may have rows of this job, judging by its id. Most jobs that start were submitted so
+    /// recently that it has none.
     pub(super) fn may_be_on_disk(&self, job: JobId) -> bool {
         job.0.index() <= self.meta.id_base + self.flushed
     }
 
-    /// The disk below the layers.
+    /// The base store below the write buffers.
     pub fn base(&self) -> &Arc<dyn Base> {
         &self.rows.base
     }
 
-    /// The disk has what entries up to this one changed, and nothing of later ones but what is in a sealed layer.
+    /// The index up to which all changes are on disk. Any later change on disk is also in a sealed write
+    /// buffer.
     pub fn on_disk_up_to(&self) -> u64 {
         self.flushed
     }
 
-    /// Whether a reader may take the rows along: too many are active else.
+    /// Whether the active write buffer is small enough to copy for a snapshot.
     pub fn can_be_frozen(&self) -> bool {
         self.active.rows() <= COPIED_MAX
     }
 
-    /// The rows as they are now, with the disk as it is now.
+    /// Returns a point-in-time snapshot of the rows. `base` must be a snapshot of the disk at the same
+    /// moment.
     pub fn frozen<'a>(&self, base: Arc<dyn Base + 'a>) -> Rows<'a> {
         self.rows.frozen(base, self.catalogue.whole())
     }
 
-    /// By what lists find jobs. It wants to be [filled](Catalogue::fill) once the machine is open.
+    /// The secondary index that job listings use. It must be [built](Catalogue::fill) after the state machine
+    /// is opened.
     pub fn catalogue(&self) -> &Arc<Catalogue> {
         &self.catalogue
     }
@@ -128,7 +134,7 @@ impl Tables {
         }
     }
 
-    /// Takes over one change of a command.
+    /// Commits one write of a command and updates the indexes.
     pub(super) fn commit(&mut self, index: u64, key: Key, write: Write) {
         if Indexes::watches(&key) {
             self.indexes.update(&key, write.old.as_ref(), write.new.as_ref());
@@ -139,12 +145,12 @@ impl Tables {
         self.rows.active.put(index, key, write.new, write.is_new);
     }
 
-    /// All rows from `from` up to but without `to` went.
+    /// Deletes all rows in the range `from..to`.
     pub(super) fn clear(&mut self, index: u64, from: Key, to: Key) {
         self.rows.active.clear(index, from, to);
     }
 
-    /// Keeps in memory for a while what was read from disk.
+    /// Caches a row that was read from disk, until the active write buffer is flushed.
     pub(super) fn keep(&mut self, key: Key, row: Row) {
         self.rows.active.keep(key, row);
     }
@@ -172,12 +178,15 @@ impl Tables {
         Some(layer)
     }
 
+    /// Drops the oldest sealed write buffer after it was flushed.
+    ///
     /// # Panics
-    /// If `layer` is not the oldest sealed one: layers reach the disk in their order.
+    /// Panics if `buffer` is not the oldest sealed buffer, because buffers must be flushed in order.
     pub(super) fn flushed(&mut self, layer: &Arc<Layer>) {
-        let oldest = self.rows.sealed.pop_front().expect("a flushed layer was sealed");
-        assert!(Arc::ptr_eq(&oldest, layer), "layers reach the disk in the order in which they were sealed");
-        // Most who write layers have let it do so before. The disk was written just now: it does not fail here.
+        let oldest = self.rows.sealed.pop_front().expect("a flushed write buffer was sealed before");
+        assert!(Arc::ptr_eq(&oldest, layer), "write buffers are flushed in the order in which they were sealed");
+        // Usually the flushing thread has already added the buffer to the index. The disk was just written
+        // successfully, so a read error is not expected here.
         let _ = self.catalogue.take_in(layer, self.rows.base.as_ref());
         self.flushed = layer.last_index();
         self.rows.task_ends.flushed(layer);
@@ -197,6 +206,6 @@ pub(super) fn read_key(key: &[u8]) -> Result<Key, BaseError> {
 }
 
 pub(super) fn no_key(key: &[u8]) -> BaseError {
-    let problem = "these bytes are no key of this version".to_owned();
+    let problem = "the bytes are not a key that this version knows".to_owned();
     BaseError::Corrupt { key: format!("{key:02x?}"), problem }
 }

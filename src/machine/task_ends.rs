@@ -1,5 +1,6 @@
-//! Where the task keys of each node group end on disk. A key beyond the end is not there and need not be looked for: most
-//! task ids grow, as those that the SDK makes do, and each new job has to know whether its key is taken.
+//! Caches the greatest task key of each node group on disk. Every new job must check whether its task key is
+//! taken. Most task ids ascend, as the ones that the SDK generates do, so a new key is usually beyond the
+//! greatest one and needs no disk read.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +11,14 @@ use super::key::Key;
 use super::layer::Layer;
 use crate::domain::{NodeGroup, TaskId};
 
-/// Node groups whose ends are remembered.
+/// The maximum number of cached node groups. The cache is cleared when it is full.
 const GROUPS_MAX: usize = 100_000;
 
 #[derive(Debug, Default)]
 pub(super) struct TaskEnds(Mutex<BTreeMap<NodeGroup, Option<TaskId>>>);
 
 impl TaskEnds {
-    /// Whether the disk surely has no such task key.
+    /// Whether the task key is greater than all of the group's keys on disk, and so cannot be there.
     pub(super) fn is_beyond(
         &self,
         base: &dyn Base,
@@ -36,7 +37,7 @@ impl TaskEnds {
         Ok(is_after(ends.entry(group.clone()).or_insert(end)))
     }
 
-    /// The disk has this layer now.
+    /// Updates the bounds after this write buffer was flushed.
     pub(super) fn flushed(&mut self, layer: &Layer) {
         let ends = self.0.get_mut();
         for (group, last) in layer.last_task_ids() {
@@ -54,6 +55,6 @@ fn last_on_disk(base: &dyn Base, group: &NodeGroup) -> Result<Option<TaskId>, Ba
     let Some((key, _)) = base.scan_back(&from, &to, 1)?.pop() else { return Ok(None) };
     match Key::from_bytes(&key) {
         Some(Key::TaskKey(_, task)) => Ok(Some(task)),
-        _ => Err(BaseError::Corrupt { key: format!("{key:02x?}"), problem: "it is no task key".to_owned() }),
+        _ => Err(BaseError::Corrupt { key: format!("{key:02x?}"), problem: "the key is not a task key".to_owned() }),
     }
 }

@@ -1,4 +1,4 @@
-//! Tokens as they are stored: what they are for, and a hash by which the secret is known and from which it cannot be had.
+//! Stored API tokens: their permissions, and a one-way hash that verifies the secret.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,33 +7,33 @@ use crate::domain::{Identity, Role, Scope, Timestamp, TokenId};
 /// SHA-256 of a secret of 256 random bits.
 pub type SecretHash = [u8; 32];
 
-/// Somebody who may call.
+/// A stored API token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TokenRow {
     pub token: NewToken,
     pub created: Timestamp,
-    /// When it was last shown, to the hour.
+    /// When the token was last used, accurate to about an hour.
     pub used: Option<Timestamp>,
 }
 
-/// What whoever makes a token says of it.
+/// The properties that a token is given when it is created.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct NewToken {
-    /// For people.
+    /// A human-readable name.
     pub name: Identity,
     pub role: Role,
     pub scope: Scope,
     pub hash: SecretHash,
     pub expires: Option<Timestamp>,
-    /// The name of the token that made it.
+    /// The name of the token that created this one.
     pub by: String,
 }
 
-/// A change of who may call.
+/// Creates or revokes an API token, or records its use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SetToken {
     Create(TokenId, NewToken),
     Revoke(TokenId),
-    /// It was shown; told about once an hour.
+    /// Records that the token was used. It is proposed about once an hour.
     Used(TokenId),
 }

@@ -1,7 +1,8 @@
-//! What waits, in the order in which it ripens: by time, priority, id.
+//! The index of waiting runs and occurrences, in the order in which they become due: by time, priority and
+//! id.
 //!
-//! There may be ten million of them, and nearly all are the first run of a job. Those are known by the job alone, and lie close
-//! together, which takes a third of the memory.
+//! There may be ten million entries, nearly all of them the first run of a job. Those are stored by job id
+//! alone in a dense set, which takes a third of the memory.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -10,10 +11,10 @@ use super::dense_set::DenseSet;
 use super::index::Waiter;
 use crate::domain::{JobId, Position, RunId, Timestamp};
 
-/// When something ripens, its priority, and what it is.
+/// An entry of the index: the due time, the priority, and the run or occurrence.
 pub(super) type Ripening = (Timestamp, i32, Waiter);
 
-/// The first run of a job: when it ripens, its priority, and its job.
+/// The first run of a job: its due time, its priority and its job.
 pub(super) type FirstRun = (Timestamp, i32, JobId);
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -34,7 +35,7 @@ impl Waiting {
         };
     }
 
-    /// Many at once, which takes a part of the time.
+    /// Inserts many first runs at once, which is faster than inserting them one by one.
     pub(super) fn insert_first_runs(&mut self, mut runs: Vec<FirstRun>) {
         runs.extend(self.first_runs.after(None));
         runs.sort();
@@ -48,12 +49,12 @@ impl Waiting {
         };
     }
 
-    /// All of it in its order, or what comes after `after`.
+    /// Iterates in order over all entries, or over those after `after`.
     pub(super) fn after(&self, after: Option<Ripening>) -> impl Iterator<Item = Ripening> {
         let after_run = after.map(|(at, priority, waiter)| {
             let job = match waiter {
                 Waiter::Run(run) => run.job,
-                // An instant comes after all runs of its time and priority.
+                // An occurrence sorts after all runs with the same time and priority.
                 Waiter::Instant(_) => JobId(Position::MAX),
             };
             (at, priority, job)

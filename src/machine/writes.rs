@@ -1,4 +1,5 @@
-//! What one command changes, in the order in which it did so first: the same on every replica.
+//! The write set of one command. Keys are in the order of their first write, which is the same on every
+//! replica.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -15,27 +16,27 @@ use super::row::Row;
 #[derive(Debug, Default)]
 pub(super) struct Writes {
     rows: IndexMap<Key, Write, RandomState>,
-    /// The tables that they are in, a bit each.
+    /// A bitmap of the tables that have writes.
     tables: u128,
-    /// The keys in their own order, as many of the first ones as there were when one of their tables was scanned: where rows are
-    /// written by the thousand, most scans are of other tables.
+    /// The keys in key order. This set is updated lazily, only when a written table is scanned, because a
+    /// command that writes thousands of rows mostly scans other tables.
     sorted: Mutex<BTreeSet<Key>>,
-    /// What goes in ranges. What is written besides counts more.
+    /// Range deletions. The entries in `rows` take precedence over them.
     cleared: Cleared,
 }
 
-/// What a command changes under one key: the new row, or its absence, and the old row where an index wants to know it.
+/// The change to one key: the new row (`None` for a deletion), and the old row if an index needs it.
 #[derive(Debug)]
 pub(super) struct Write {
     pub(super) new: Option<Row>,
     pub(super) old: Option<Row>,
-    /// The key was never used before.
+    /// Whether the key has never been used before.
     pub(super) is_new: bool,
 }
 
 impl Writes {
     pub(super) fn get(&self, key: &Key) -> Option<&Write> {
-        // Most looks are into tables that the command has not written to.
+        // Most lookups are in tables that the command has not written to.
         if self.tables & bit(key.tag()) == 0 { None } else { self.rows.get(key) }
     }
 
@@ -43,7 +44,7 @@ impl Writes {
         self.rows.get_mut(key)
     }
 
-    /// Where a key stands among them, as long as the command goes on.
+    /// Returns the position of a key in the write set. It stays valid until the command ends.
     pub(super) fn place(&self, key: &Key) -> Option<usize> {
         self.rows.get_index_of(key)
     }
@@ -52,7 +53,7 @@ impl Writes {
         self.rows.get_index_mut(place)
     }
 
-    /// Changes what is written under a key, or begins with what `first` makes of it.
+    /// Sets the new row of a key. For the key's first write, `first` creates the entry.
     pub(super) fn put<E>(
         &mut self,
         key: Key,
@@ -70,22 +71,22 @@ impl Writes {
         Ok(())
     }
 
-    /// Takes away all rows from `from` up to but without `to`, which are of one table.
+    /// Deletes all rows in the range `from..to`. Both keys must be in the same table.
     pub(super) fn clear(&mut self, from: Key, to: Key) {
         self.cleared.add(from, to);
     }
 
-    /// Whether a key is in a range that goes.
+    /// Whether the key is in a deleted range.
     pub(super) fn clears(&self, key: &Key) -> bool {
         self.cleared.has(key)
     }
 
-    /// Gives the ranges away, in the order of their keys.
+    /// Removes and returns the deleted ranges, in key order.
     pub(super) fn take_cleared(&mut self) -> impl Iterator<Item = (Key, Key)> + use<> {
         std::mem::take(&mut self.cleared).into_ranges()
     }
 
-    /// What is from `from` up to but without `to`, in the order of the keys.
+    /// Returns the writes in the range `from..to`, in key order.
     pub(super) fn range(&self, from: &Key, to: &Key) -> Vec<(&Key, &Write)> {
         if (from.tag()..=to.tag()).all(|table| self.tables & bit(table) == 0) {
             return Vec::new();
@@ -97,7 +98,7 @@ impl Writes {
         keys.filter_map(|key| self.rows.get_key_value(key)).collect()
     }
 
-    /// Gives all away, in their order.
+    /// Removes and returns all writes, in the order of their first write.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = (Key, Write)> {
         self.sorted.get_mut().clear();
         self.tables = 0;

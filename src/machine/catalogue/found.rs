@@ -1,4 +1,5 @@
-//! What rows tell of jobs: those of a layer, or all that the disk has.
+//! Builds a segment of the secondary index, either from the changes of one write buffer or from all rows on
+//! disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -20,42 +21,42 @@ use crate::machine::tables::{decode, read_key};
 
 const FIRST: JobId = JobId(Position::MIN);
 const LAST: JobId = JobId(Position::MAX);
-/// Commands that ended runs, of which the runs are read together.
+/// The number of finished-index rows whose runs are read in one batch.
 const ENDS_TOGETHER: usize = 256;
-/// Sorts of signs but for tasks, in [`BySign::put`].
+/// The number of index key categories in [`JobsByKey::put`], not counting task ids.
 const SORTS: usize = 5;
 
-/// What ended, with its node group.
+/// Rows of the index of finished runs, each with its node group.
 type Together = Vec<(NodeGroup, Finished)>;
-/// Is told of a node group when runs of it ended together, and their rows.
+/// A callback that receives a node group, an end time, and the history rows of the runs that finished then.
 type TellEnds<'a> = dyn FnMut(&NodeGroup, Timestamp, &[Option<Row>]) + 'a;
 
 fn live_runs() -> (Key, Key) {
     (Key::Live(RunId::default()), Key::Live(RunId::of_whole(LAST)))
 }
 
-/// The jobs of each sign as they are come upon, and the times of ends.
+/// Collects the jobs of each index key and the end times of runs.
 #[derive(Default)]
 pub(in crate::machine) struct Found {
     jobs: BySign,
     ends: BTreeMap<(NodeGroup, Outcome), Vec<u64>>,
     gone: Vec<u64>,
     shorter: BTreeSet<NodeGroup>,
-    /// Periodic jobs that changed, in their order.
+    /// The periodic jobs that changed, sorted.
     rhythms: Vec<JobId>,
-    /// Ended runs that did not succeed, in their order.
+    /// The finished runs that did not succeed, sorted.
     unlucky: Vec<(RunId, Outcome)>,
 }
 
-/// Jobs by their signs. What comes next mostly has the signs of what came last, and is not looked up among all others then: each
-/// job that passes comes by here.
+/// Job ids by index key. Every job passes through here, and consecutive jobs usually have the same keys, so
+/// the last key of each category is tried before the map.
 #[derive(Default)]
 struct BySign {
     jobs: Vec<(Sign, Vec<u64>)>,
     places: BTreeMap<Sign, usize>,
-    /// Where the last one of each sort is.
+    /// The position of the last used key of each category.
     last: [usize; SORTS],
-    /// By the number in [`Sign::Task`].
+    /// Indexed by the bucket number in [`IndexKey::Task`].
     tasks: Vec<Vec<u64>>,
 }
 
@@ -92,7 +93,7 @@ impl BySign {
 }
 
 impl Signs {
-    /// What the changes of one layer tell.
+    /// Builds the segment for the changes of one write buffer.
     pub(in crate::machine) fn of(layer: &Layer) -> Signs {
         let mut found = Found::default();
         let tables = [
@@ -108,7 +109,7 @@ impl Signs {
         found.with_ranges(layer.ranges())
     }
 
-    /// What all rows on disk tell, as long as `is_wanted`.
+    /// Builds the segment for all rows on disk. Fails as soon as `is_wanted` returns false.
     pub(super) fn read(base: &dyn Base, is_wanted: &dyn Fn() -> bool) -> Result<Signs, BaseError> {
         let mut found = Found::default();
         let disk = Disk { base, is_wanted };
@@ -152,7 +153,7 @@ impl Signs {
 }
 
 impl Found {
-    /// Changes are told in the order of their keys.
+    /// Adds one change. Changes must be added in key order.
     pub(in crate::machine) fn change(&mut self, key: &Key, row: Option<&Row>) {
         match (key, row) {
             (Key::Job(id), Some(Row::Job(row))) => self.job(*id, row),
@@ -166,13 +167,14 @@ impl Found {
                 if row.fate != Fate::Succeeded {
                     self.unlucky.push((*run, row.fate.into()));
                 }
-                // The end of an instant changes the periodic row that counts it.
+                // Skip the runs of periodic jobs. They are recognisable because finishing such a run also
+                // changes the periodic row.
                 if self.rhythms.binary_search(&run.job).is_err() {
                     self.ended(run.job, row);
                 }
             }
             (Key::Finished(group, at, first), Some(Row::Finished(runs))) => {
-                // Whatever ended a run wrote both rows.
+                // The command that finished a run wrote both its history row and this row.
                 let runs = if runs.is_empty() { slice::from_ref(first) } else { runs };
                 let outcomes = Outcomes::of(runs.iter().map(|run| self.outcome(*run)));
                 self.ends(group, *at, outcomes);
@@ -184,13 +186,13 @@ impl Found {
         }
     }
 
-    /// How a run ended of which a change told.
+    /// Returns the final state of a run whose history row was added earlier.
     fn outcome(&self, run: RunId) -> Outcome {
         let place = self.unlucky.binary_search_by_key(&run, |(run, _)| *run);
         place.map_or(Outcome::Succeeded, |place| self.unlucky[place].1)
     }
 
-    /// All that was found, and what went in ranges.
+    /// Finishes the segment and adds the buffer's range deletions.
     pub(in crate::machine) fn with_ranges(mut self, ranges: &Cleared) -> Signs {
         let mut cleared = Vec::new();
         for ends in ranges.iter() {
@@ -224,7 +226,7 @@ impl Found {
         self.tried(id, &row.attempts);
     }
 
-    /// Who executed it last, also of a run that waits for its retry.
+    /// Indexes the TaskTracker of the last attempt, also for a run that is waiting for a retry.
     fn tried(&mut self, id: JobId, attempts: &[Attempt]) {
         if let Some(attempt) = attempts.last() {
             self.put(Sign::Tracker(attempt.tracker.clone()), id);
@@ -239,7 +241,7 @@ impl Found {
 
     fn done(self) -> Signs {
         let set = |mut ids: Vec<u64>| {
-            // They come in their order from each table, those of a job with many runs more than once.
+            // Each table yields its ids in order, but a job with several runs appears more than once.
             ids.sort_unstable();
             ids.dedup();
             Arc::new(IdSet::of_sorted(&ids))
@@ -254,7 +256,7 @@ impl Found {
     }
 }
 
-/// Rows on disk, as long as somebody wants them.
+/// Reads rows from disk until `is_wanted` returns false.
 struct Disk<'a> {
     base: &'a dyn Base,
     is_wanted: &'a dyn Fn() -> bool,
@@ -266,13 +268,13 @@ impl Disk<'_> {
     fn each(&self, (from, to): (Key, Key), tell: &mut ToldRow<'_>) -> Result<(), BaseError> {
         self.base.each(&from.to_bytes(), &to.to_bytes(), &mut |key, row| {
             if !(self.is_wanted)() {
-                return Err(BaseError::Storage("it is not wanted any more".into()));
+                return Err(BaseError::Storage("building the secondary index was cancelled".into()));
             }
             tell(read_key(key)?, Bytes::copy_from_slice(row))
         })
     }
 
-    /// Of each job the ended run with the greatest number.
+    /// Visits the finished run with the greatest number of each job.
     fn last_runs(
         &self,
         tell: &mut dyn FnMut(RunId, Bytes) -> Result<(), BaseError>,
@@ -289,7 +291,7 @@ impl Disk<'_> {
         last.map_or(Ok(()), |(run, row)| tell(run, row))
     }
 
-    /// What ended together, with the rows of these runs.
+    /// Visits each batch of runs that finished together, with their history rows.
     fn ends(&self, tell: &mut TellEnds<'_>) -> Result<(), BaseError> {
         let mut together = Together::new();
         let mut tell_all = |together: &mut Together| -> Result<(), BaseError> {

@@ -1,23 +1,24 @@
-//! A set of ids that mostly come in their order, in a byte to four each. Copies share what neither has changed since.
+//! A compressed set of ids that are mostly added in ascending order. Delta encoding takes one to four bytes
+//! per id. Clones share their unchanged chunks (copy-on-write).
 
 use std::collections::BTreeMap;
 use std::iter;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Ids that are walked for one that is looked for.
+/// The number of ids per chunk. A lookup scans one chunk.
 const CHUNK: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::machine) struct IdSet {
-    /// By their first ids.
+    /// Keyed by the first id of each chunk.
     chunks: BTreeMap<u64, Arc<Chunk>>,
 }
 
-/// Ids from a first one on.
+/// A sorted sequence of ids. The first id is the chunk's key in the map.
 #[derive(Debug, PartialEq, Eq)]
 struct Chunk {
-    /// From each to the next one, seven bits a byte, the lowest first.
+    /// The differences between consecutive ids as varints: seven bits per byte, least significant first.
     steps: Box<[u8]>,
     last: u64,
     len: usize,
@@ -32,14 +33,14 @@ fn put_step(steps: &mut Vec<u8>, mut step: u64) {
 }
 
 impl Chunk {
-    /// Of ids in their order.
+    /// Encodes sorted ids.
     fn of(ids: &[u64]) -> Chunk {
         let mut steps = Vec::with_capacity(3 * ids.len());
         ids.windows(2).for_each(|pair| put_step(&mut steps, pair[1] - pair[0]));
         Chunk { steps: steps.into(), last: ids[ids.len() - 1], len: ids.len() }
     }
 
-    /// With another one behind it.
+    /// Returns this chunk with `next` appended. `first` is the first id of `next`.
     fn followed_by(&self, first: u64, next: &Chunk) -> Chunk {
         let mut steps = Vec::with_capacity(self.steps.len() + 10 + next.steps.len());
         steps.extend_from_slice(&self.steps);
@@ -67,7 +68,7 @@ impl Chunk {
 }
 
 impl IdSet {
-    /// Of ids that are sorted, each once.
+    /// Builds a set from sorted ids without duplicates.
     pub(in crate::machine) fn of_sorted(ids: &[u64]) -> IdSet {
         let mut set = IdSet::default();
         set.put(ids);
@@ -78,13 +79,13 @@ impl IdSet {
         self.chunks.is_empty()
     }
 
-    /// All of them, in order.
+    /// Iterates over all ids in order.
     #[cfg(test)]
     fn iter(&self) -> impl Iterator<Item = u64> {
         self.chunks.iter().flat_map(|(first, chunk)| chunk.ids(*first))
     }
 
-    /// The first one that is not before `id`.
+    /// Returns the smallest id that is greater than or equal to `id`.
     pub(in crate::machine) fn next_at(&self, id: u64) -> Option<u64> {
         let here = self.chunks.range(..=id).next_back();
         let here = here.and_then(|(first, chunk)| chunk.ids(*first).find(|one| *one >= id));
@@ -92,13 +93,13 @@ impl IdSet {
         here.or_else(|| self.chunks.range(after).next().map(|(first, _)| *first))
     }
 
-    /// The last one that is not after `id`.
+    /// Returns the greatest id that is less than or equal to `id`.
     pub(in crate::machine) fn last_at(&self, id: u64) -> Option<u64> {
         let (first, chunk) = self.chunks.range(..=id).next_back()?;
         chunk.ids(*first).take_while(|one| *one <= id).last()
     }
 
-    /// Adds those of another one, which mostly come after all that are here.
+    /// Adds the ids of another set. They are usually greater than all ids in this set.
     pub(super) fn add_all(&mut self, other: &IdSet) {
         for (first, chunk) in &other.chunks {
             match self.chunks.last_entry() {
@@ -115,7 +116,7 @@ impl IdSet {
     /// Adds ids that are sorted.
     pub(super) fn add(&mut self, mut new: &[u64]) {
         while let Some(id) = new.first() {
-            // What comes before all others goes to the first of them.
+            // Ids that are smaller than all existing ones go into the first chunk.
             let place = self.chunks.range(..=*id).next_back().or_else(|| self.chunks.first_key_value());
             let place = place.map(|(first, _)| *first);
             let (here, rest) = new.split_at(self.count_up_to_next(place, new));
@@ -131,8 +132,8 @@ impl IdSet {
         }
     }
 
-    /// Removes all of some ranges, each up to but without its second id; they are sorted and apart. Each chunk is made anew once,
-    /// however many of them it has.
+    /// Removes all ids in the half-open ranges, which must be sorted and disjoint. Each chunk is rebuilt at
+    /// most once, however many ranges it overlaps.
     pub(super) fn remove_between(&mut self, ranges: &[(u64, u64)]) {
         let (Some((from, _)), Some((_, to))) = (ranges.first(), ranges.last()) else { return };
         let first = self.chunks.range(..=from).next_back().map_or(*from, |(first, _)| *first);
@@ -158,7 +159,7 @@ impl IdSet {
         }
     }
 
-    /// How many of these are before the chunk that comes after this one.
+    /// Returns how many of `ids` come before the chunk that follows the one at `chunk_key`.
     fn count_up_to_next(&self, place: Option<u64>, ids: &[u64]) -> usize {
         let next =
             place.and_then(|place| self.chunks.range((Bound::Excluded(place), Bound::Unbounded)).next());
@@ -196,7 +197,8 @@ mod tests {
             wide in any::<bool>(),
             apart in prop_oneof![1_usize..4, 20_usize..200],
         ) {
-            // Ids of one entry follow each other, those of two are a million apart.
+            // Ids from one log entry are consecutive, and ids from different entries are about a million
+            // apart.
             let spread = |id: u64| if wide { id << 20 } else { id };
             let (mut set, mut tree) = (IdSet::default(), BTreeSet::new());
             for (ids, what) in steps {

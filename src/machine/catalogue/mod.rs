@@ -1,9 +1,10 @@
-//! The catalogue of jobs: by node group, task id, state, TaskTracker and time of the end the jobs that may be so. A list that asks
-//! for some of them looks at these, not at all jobs.
+//! The secondary index of jobs. It maps a node group, task id, state, TaskTracker or end time to the
+//! candidate jobs, so that a filtered listing examines only those instead of all jobs.
 //!
-//! It is derived from the rows, in memory, and no part of them: each replica has its own. It knows what the disk has; what the
-//! layers above have is found in the same way when somebody asks. Whoever writes a layer to disk lets the catalogue take it in
-//! before the layer goes, and nobody who applies entries waits for that.
+//! The index is derived from the rows and lives in memory. It is not replicated: each replica builds its own.
+//! It covers the rows on disk; each write buffer has its own segment, built on demand. The thread that
+//! flushes a buffer adds it to the index before the buffer is dropped, so applying entries never waits for
+//! the index.
 
 mod found;
 mod id_set;
@@ -22,30 +23,31 @@ pub(super) use signs::{Outcome, Sign, Signs};
 
 #[derive(Debug, Default)]
 pub struct Catalogue {
-    /// Replaced as a whole, so that a reader can take it along.
+    /// Replaced as a whole, so that a reader can keep a snapshot.
     now: Mutex<Known>,
-    /// The last entry of which it knows. Held by whoever changes it, never by a reader.
+    /// The last log index that the index covers. Writers hold this lock; readers never do.
     last: Mutex<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Known {
     signs: Arc<Signs>,
-    /// Whether the rows that were on disk from the beginning are in it.
+    /// Whether the index includes the rows that were on disk when the state machine was opened.
     is_whole: bool,
 }
 
 impl Catalogue {
-    /// Of a disk without rows.
+    /// Returns the complete index of an empty disk.
     pub(super) fn empty() -> Catalogue {
         let known = Known { is_whole: true, ..Known::default() };
         Catalogue { now: Mutex::new(known), last: Mutex::default() }
     }
 
-    /// Takes in a layer that goes to disk. Layers come in their order; one that is known is passed over.
+    /// Adds a write buffer that is being flushed. Buffers must be added in order; one that was already added
+    /// is skipped.
     ///
     /// # Errors
-    /// If the disk below fails.
+    /// Fails if the disk fails.
     pub fn take_in(&self, layer: &Layer, base: &dyn Base) -> Result<(), BaseError> {
         let mut last = self.last.lock();
         if layer.last_index() <= *last {
@@ -62,10 +64,11 @@ impl Catalogue {
         Ok(())
     }
 
-    /// Takes in what was on disk from the beginning, as long as `is_wanted`: seconds for a million jobs.
+    /// Indexes the rows that were on disk when the state machine was opened. This takes seconds for a million
+    /// jobs.
     ///
     /// # Errors
-    /// If the disk fails, or when it is not wanted any more.
+    /// Fails if the disk fails, or as soon as `is_wanted` returns false.
     pub fn fill(&self, base: &dyn Base, is_wanted: &dyn Fn() -> bool) -> Result<(), BaseError> {
         if self.now.lock().is_whole {
             return Ok(());
@@ -79,7 +82,7 @@ impl Catalogue {
         Ok(())
     }
 
-    /// What it knows now, if that is all.
+    /// Returns a snapshot of the index, or `None` if it is not complete yet.
     pub(super) fn whole(&self) -> Option<Arc<Signs>> {
         let known = self.now.lock();
         known.is_whole.then(|| Arc::clone(&known.signs))

@@ -1,9 +1,10 @@
-//! The signs by which jobs are found, and which jobs have or had each of them.
+//! The keys of the secondary index, and the segments that list the jobs that have or had each key.
 //!
-//! A job may have lost a sign, never the other way round: whoever looks for jobs by their signs looks at each of them. So no older
-//! row need be known when a sign is written down.
+//! The index may have false positives but no false negatives: a job stays listed under a key that no longer
+//! applies, and a query checks each candidate's row. Adding a key therefore never needs the previous row.
 //!
-//! Finished runs are listed by the time of their end. Of those it is known at which times some ended in one way.
+//! Finished runs are listed by end time. For them, the index holds the times at which runs of a node group
+//! finished in each final state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,32 +18,35 @@ use crate::machine::key::Key;
 use crate::machine::row::Fate;
 use crate::machine::tables::read_key;
 
-/// Task ids are as many as jobs: they share so many signs.
+/// Task ids are as numerous as jobs, so they are hashed into this many buckets.
 const TASK_SIGNS: u64 = 1_024;
-/// So many jobs that are forgotten are taken out together.
+/// Purged jobs are removed from the index in a batch once there are this many.
 const GONE_MAX: usize = 4_096;
-/// And so many ranges of them.
+/// Purged id ranges are removed from the index in a batch once there are this many.
 const CLEARED_MAX: usize = 16;
 const HOUR_MS: u64 = 3_600_000;
 
+/// A property by which jobs can be looked up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::machine) enum Sign {
     Group(NodeGroup),
-    /// With others: see [`Sign::of_task`].
+    /// A hash bucket of task ids; see [`IndexKey::of_task`].
     Task(u64),
     Suspended,
-    /// It is periodic.
+    /// The job is periodic.
     Rhythm,
-    /// It was periodic. When and how its last run ended, if it had one, only that run tells.
+    /// The job was periodic. The time and final state of its last run, if it had one, are not indexed and
+    /// must be read from that run.
     RhythmOver,
-    /// Its last run, if that is no instant of a periodic job, ended so; the next two are of it too.
+    /// The final state of the job's last run, unless the job is periodic. The next two variants also describe
+    /// that run.
     Ended(Outcome),
     Tracker(Identity),
-    /// By [`Sign::hour`].
+    /// The hour in which the run finished; see [`IndexKey::hour`].
     Hour(u64),
 }
 
-/// A fate without its details.
+/// A final state without its details.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::machine) enum Outcome {
     Succeeded,
@@ -57,7 +61,7 @@ impl Outcome {
         [Outcome::Succeeded, Outcome::Failed, Outcome::Dead, Outcome::Cancelled, Outcome::Skipped];
 }
 
-/// Some of them.
+/// A set of final states.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Outcomes([bool; Outcome::ALL.len()]);
 
@@ -95,17 +99,17 @@ impl Sign {
     }
 }
 
-/// Which jobs have each sign.
+/// An inverted index from index keys to job ids, for one write buffer or for the disk.
 #[derive(Clone, Debug, Default)]
 pub(in crate::machine) struct Signs {
     pub(super) jobs: BTreeMap<Sign, Arc<IdSet>>,
-    /// The milliseconds at which runs of a group ended so.
+    /// The times, in milliseconds, at which runs of a node group finished in each final state.
     pub(super) ends: BTreeMap<(NodeGroup, Outcome), Arc<IdSet>>,
-    /// Jobs that are forgotten and still in the sets.
+    /// Purged jobs that have not been removed from the sets yet.
     pub(super) gone: Vec<u64>,
-    /// The same of those that went together, each from its first one up to but without the second.
+    /// Purged half-open id ranges that have not been removed from the sets yet.
     pub(super) cleared: Vec<(u64, u64)>,
-    /// Groups of which finished runs are forgotten whose ends are still in the sets.
+    /// Node groups with purged runs whose end times have not been removed from the sets yet.
     pub(super) shorter: BTreeSet<NodeGroup>,
 }
 
@@ -114,13 +118,13 @@ impl Signs {
         self.jobs.get(sign)
     }
 
-    /// The sets from one sign up to and with another.
+    /// Returns the job sets of the keys from `from` to `to`, inclusive.
     pub(in crate::machine) fn between(&self, from: Sign, to: Sign) -> impl Iterator<Item = &Arc<IdSet>> {
         let is_some = from <= to;
         is_some.then(|| self.jobs.range(from..=to)).into_iter().flatten().map(|(_, jobs)| jobs)
     }
 
-    /// When runs of one group, or of each, ended in one of these ways.
+    /// Returns the times at which runs finished in one of these states, for one node group or for all.
     pub(in crate::machine) fn ends(
         &self,
         only: Option<&NodeGroup>,
@@ -134,7 +138,7 @@ impl Signs {
         outcomes.iter().filter_map(of_group).map(|((group, _), times)| (group, times)).collect()
     }
 
-    /// Takes in what newer rows tell.
+    /// Merges a newer segment into this one.
     pub(super) fn add(&mut self, newer: &Signs) {
         for (sign, jobs) in &newer.jobs {
             Arc::make_mut(self.jobs.entry(sign.clone()).or_default()).add_all(jobs);
@@ -147,7 +151,8 @@ impl Signs {
         self.shorter.extend(newer.shorter.iter().cloned());
     }
 
-    /// Takes out the jobs that are forgotten, once they are many, and the times before the first run that the disk has.
+    /// Once enough jobs were purged, removes them from the sets, together with the end times before each
+    /// group's first run on disk.
     pub(super) fn forget(&mut self, base: &dyn Base) -> Result<(), BaseError> {
         if self.gone.len() < GONE_MAX && self.cleared.len() < CLEARED_MAX {
             return Ok(());
@@ -175,7 +180,7 @@ impl Signs {
         let all = (group.clone(), Outcome::Succeeded)..=(group.clone(), Outcome::Skipped);
         let known = self.ends.range(all.clone());
         let Some(since) = known.filter_map(|(_, times)| times.next_at(0)).min() else { return Ok(()) };
-        // What was deleted before is not stepped over again.
+        // Start at the oldest indexed time, to avoid scanning the tombstones of earlier deletions.
         let end = |at| Key::Finished(group.clone(), at, RunId::default()).to_bytes();
         let first = base.scan(&end(Timestamp::from_millis(since)), &end(Timestamp::MAX), 1)?;
         let first = match first.first().map(|(key, _)| read_key(key)).transpose()? {

@@ -1,7 +1,7 @@
-//! What one command is about to change: an overlay over the tables.
+//! The transaction of one command: an overlay of uncommitted writes over the tables.
 //!
-//! Reads see the command's own writes; the indexes show the state before it. The overlay is taken over as a whole when
-//! the command is done, so a command cannot half-apply.
+//! Reads see the command's own writes, but the indexes show the state before the command. The overlay is
+//! committed as a whole when the command finishes, so a command is never partially applied.
 
 mod parts;
 
@@ -35,7 +35,8 @@ use crate::domain::{
 };
 use crate::planted::{self, Bug};
 
-/// The ids of one entry: its raised index, and an ordinal that counts what is made in it.
+/// Generates the ids of one log entry from its index plus the id base, and an ordinal that counts the ids
+/// within the entry.
 #[derive(Debug)]
 pub(super) struct Ids {
     index: u64,
@@ -55,6 +56,7 @@ impl Ids {
     }
 }
 
+/// The uncommitted writes of one command, with typed access to the tables.
 #[derive(Debug)]
 pub(super) struct Change<'a> {
     tables: &'a Tables,
@@ -63,14 +65,14 @@ pub(super) struct Change<'a> {
     effects: &'a mut Vec<Effect>,
     writes: &'a mut Writes,
     meta: MetaRow,
-    /// Where the row of finished runs that was begun last is among the writes.
+    /// The position in the write set of the most recently started row of finished runs.
     finished: Option<usize>,
-    /// Where the counters are that were changed last.
+    /// The position in the write set of the most recently changed group counters.
     counted: Option<usize>,
 }
 
 impl<'a> Change<'a> {
-    /// Of nothing yet: `writes` must be empty.
+    /// Starts a change. `writes` must be empty.
     pub(super) fn new(
         tables: &'a Tables,
         ids: &'a mut Ids,
@@ -89,7 +91,7 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// The meta row if something that the command may change in it did, and the rows that were read from disk.
+    /// Returns the meta row if the command changed it, and the rows that were read from disk.
     pub(super) fn finish(self) -> (Option<MetaRow>, impl Iterator<Item = (Key, Row)> + use<>) {
         (Some(self.meta).filter(|meta| meta != self.tables.meta()), self.before.finish())
     }
@@ -118,38 +120,38 @@ impl<'a> Change<'a> {
         self.meta.feature_level = level;
     }
 
-    /// Where the last `Expire` stopped looking for old client sessions.
+    /// The session at which the last `Expire` stopped scanning for expired client sessions.
     pub(super) fn clients_swept(&self) -> ClientId {
         self.tables.meta().clients_swept
     }
 
-    #[expect(clippy::unnecessary_wraps, reason = "it stands beside other writes")]
+    #[expect(clippy::unnecessary_wraps, reason = "it has the same signature as the other write methods")]
     pub(super) fn sweep_clients_from(&mut self, next: ClientId) -> Result<(), BaseError> {
         self.meta.clients_swept = next;
         Ok(())
     }
 
-    /// Which records of the audit are kept.
+    /// The range of retained audit records.
     pub(super) fn audit(&mut self) -> &mut AuditSpan {
         &mut self.meta.audit
     }
 
-    /// How many events of nodes are kept.
+    /// The number of retained node events.
     pub(super) fn node_events(&mut self) -> &mut u64 {
         &mut self.meta.node_events
     }
 
-    /// What the written lines of the job log take.
+    /// The total size of the stored job log lines.
     pub(super) fn job_log_bytes(&mut self) -> &mut u64 {
         &mut self.meta.job_log_bytes
     }
 
-    /// How many rows the series have.
+    /// The number of statistics rows.
     pub(super) fn stats_rows(&self) -> u64 {
         self.meta.stats_rows
     }
 
-    /// Puts a row of the series, and counts it if it is new.
+    /// Writes a statistics row, and counts it if it is new.
     pub(super) fn put_stats(&mut self, key: Key, row: Row) -> Result<(), BaseError> {
         if self.get(&key)?.is_none() {
             self.meta.stats_rows += 1;
@@ -157,24 +159,26 @@ impl<'a> Change<'a> {
         self.put(key, row)
     }
 
-    /// Takes away a row of the series that is there.
+    /// Deletes a statistics row, which must exist.
     pub(super) fn delete_stats(&mut self, key: Key) -> Result<(), BaseError> {
         self.meta.stats_rows = self.meta.stats_rows.saturating_sub(1);
         self.delete(key)
     }
 
-    /// What each node group keeps of its finished runs.
+    /// The retained run counts of each node group.
     pub(super) fn kept_runs(&self) -> &'a KeptRuns {
         &self.tables.kept_runs
     }
 
-    /// When the first run of a group from `from` on ended that was there before this command; now, if there is none.
+    /// Returns the end time of the group's first run that finished at or after `from`, or the current time if
+    /// there is none. It ignores this command's writes.
     pub(super) fn first_finished(&self, group: &NodeGroup, from: Timestamp) -> Result<Timestamp, BaseError> {
         self.tables.first_finished(group, from)
     }
 
-    /// The rows before this command, if their layers have all that was written after an entry. Whether they do differs between
-    /// replicas, so it may save a look and must not change a result.
+    /// Returns the rows before this command if their write buffers hold all changes after the entry `index`.
+    /// That differs between replicas, so the caller may use it to avoid a disk read but must not let it
+    /// change a result.
     pub(super) fn layers_since(&self, index: u64) -> Option<&'a Rows<'static>> {
         (self.tables.on_disk_up_to() <= index).then_some(&self.tables.rows)
     }
@@ -193,7 +197,8 @@ impl<'a> Change<'a> {
         self.ids.next()
     }
 
-    /// Says it once, however many runs of a group become ready one after the other.
+    /// Emits an effect. Consecutive duplicates are dropped, for example when many runs of a group become
+    /// ready.
     pub(super) fn effect(&mut self, effect: Effect) {
         if self.effects.last() != Some(&effect) {
             self.effects.push(effect);
@@ -212,23 +217,23 @@ impl<'a> Change<'a> {
         Ok(self.get(key)?.is_some())
     }
 
-    /// Says which runs are looked at next, with their jobs.
+    /// Prefetches the rows of these runs and their jobs.
     pub(super) fn read_runs_ahead(&self, runs: impl Iterator<Item = RunId>) -> Result<(), BaseError> {
         let old = runs.filter(|run| self.tables.may_be_on_disk(run.job));
         self.read_ahead(old.flat_map(|run| [Key::Job(run.job), Key::Live(run)]))
     }
 
-    /// Says which rows are looked at next.
+    /// Prefetches these rows.
     pub(super) fn read_ahead(&self, keys: impl Iterator<Item = Key>) -> Result<(), BaseError> {
         self.before.read_ahead(keys)
     }
 
-    /// The first `limit` rows of a range, with this command's own writes.
+    /// Returns the first `limit` rows of a range, including this command's own writes.
     pub(super) fn scan(&self, from: &Key, to: &Key, limit: usize) -> Result<Vec<(Key, Row)>, BaseError> {
         self.scan_weighed(from, to, limit, |_| 1)
     }
 
-    /// The same, until the rows weigh `limit` together.
+    /// Like [`Change::scan`], but stops when the total weight of the rows reaches `limit`.
     fn scan_weighed(
         &self,
         from: &Key,
@@ -266,7 +271,8 @@ impl<'a> Change<'a> {
         self.write(key, None)
     }
 
-    /// Takes away all rows from `from` up to but without `to`, which are of one table, and of one that no index watches.
+    /// Deletes all rows in the range `from..to`. Both keys must be in the same table, and that table must not
+    /// be indexed.
     pub(super) fn clear(&mut self, from: Key, to: Key) {
         debug_assert!(from.tag() == to.tag() && !Indexes::watches(&from), "{from:?} to {to:?}");
         self.writes.clear(from, to);
@@ -279,7 +285,7 @@ impl<'a> Change<'a> {
         })
     }
 
-    /// Puts a row whose key holds an id that was made just now, so that there is no old row to look for.
+    /// Writes a row whose key contains a newly generated id, so that no old row needs to be looked up.
     pub(super) fn put_new(&mut self, key: Key, row: Row) {
         let put = self
             .writes
@@ -288,12 +294,12 @@ impl<'a> Change<'a> {
     }
 }
 
-/// A row under the key of another table.
+/// The error for a row that is stored under a key of a different table.
 fn mixed_up(key: &Key) -> BaseError {
-    BaseError::Corrupt { key: format!("{key:?}"), problem: "it is of another table".to_owned() }
+    BaseError::Corrupt { key: format!("{key:?}"), problem: "the row belongs to a different table than its key".to_owned() }
 }
 
-/// Typed access, a table at a time.
+/// Defines a typed getter for one table.
 macro_rules! table {
     ($row:ty as $variant:ident, get $get:ident($($arg:ident: $type:ty),*) by $key:expr) => {
         pub(super) fn $get(&self, $($arg: $type),*) -> Result<Option<$row>, BaseError> {
@@ -327,7 +333,7 @@ impl Change<'_> {
     table!(Box<TokenRow> as Token, get token(id: &TokenId) by Key::Token(id.clone()));
     table!(Box<SilenceRow> as Silence, get silence(rule: AlarmRule, subject: Option<&AlarmSubject>) by Key::Silence(rule, subject.cloned()));
 
-    /// Whether a silence covers it now.
+    /// Whether the alarm is currently silenced.
     pub(super) fn is_silenced(&self, rule: AlarmRule, subject: &AlarmSubject) -> Result<bool, BaseError> {
         let covers = |row: Option<Box<SilenceRow>>| row.is_some_and(|row| row.until > self.now());
         Ok(covers(self.silence(rule, Some(subject))?) || covers(self.silence(rule, None)?))
@@ -340,7 +346,7 @@ impl Change<'_> {
         self.put(Key::Job(job), Row::Job(Arc::new(row)))
     }
 
-    /// A job that was made just now.
+    /// Writes a newly created job.
     pub(super) fn put_new_job(&mut self, job: JobId, row: JobRow) {
         self.put_new(Key::Job(job), Row::Job(Arc::new(row)));
     }
@@ -357,7 +363,7 @@ impl Change<'_> {
         self.put(Key::Live(run), Row::Live(Arc::new(row)))
     }
 
-    /// A run whose number was never used.
+    /// Writes a run whose number has never been used.
     pub(super) fn put_new_live(&mut self, run: RunId, row: LiveRun) {
         self.put_new(Key::Live(run), Row::Live(Arc::new(row)));
     }
@@ -370,7 +376,8 @@ impl Change<'_> {
         self.put(Key::Ledger(run), Row::Ledger(Arc::new(row)))
     }
 
-    /// A run that ended before: whoever follows the job log hears only what is new of it.
+    /// Updates the history row of a run that finished earlier. Passing the old row lets the job log feed emit
+    /// only the new lines.
     pub(super) fn put_ledger_again(
         &mut self,
         run: RunId,
@@ -415,7 +422,7 @@ impl Change<'_> {
         self.put(Key::Request(request.clone()), Row::Request(Box::new(row)))
     }
 
-    /// Rows of the job are left for `Expire`.
+    /// Writes the tombstone of a job whose remaining rows `Expire` will delete.
     pub(super) fn put_deleted(&mut self, job: JobId, group: NodeGroup) -> Result<(), BaseError> {
         self.put(Key::Deleted(job), Row::Deleted(group))
     }
@@ -433,12 +440,13 @@ impl Change<'_> {
         }
     }
 
-    /// For rows that nothing reads by key: the expiry index and the job log.
+    /// Writes a row of a table that has no typed setter, such as the expiry index or the job log.
     pub(super) fn put_plain(&mut self, key: Key, row: Row) -> Result<(), BaseError> {
         self.put(key, row)
     }
 
-    /// Writes down what was done to a job; the oldest line about it goes when there are too many.
+    /// Logs an operation on a job. If the job already has the maximum number of lines, its oldest line is
+    /// deleted.
     pub(super) fn log_job(&mut self, job: JobId, act: JobAct, why: Why) -> Result<(), BaseError> {
         let about = RunId::of_whole(job);
         let (from, to) = (Key::JobLog(about, Position::MIN), Key::JobLog(about, Position::MAX));
@@ -448,8 +456,8 @@ impl Change<'_> {
         self.log_act(about, act, why)
     }
 
-    /// Writes down what was done to a run, or to a job by its [`RunId::of_whole`].
-    #[expect(clippy::unnecessary_wraps, reason = "it stands beside other writes")]
+    /// Logs an operation on a run, or on a job if `about` is a [`RunId::of_whole`].
+    #[expect(clippy::unnecessary_wraps, reason = "it has the same signature as the other write methods")]
     pub(super) fn log_act(&mut self, about: RunId, act: JobAct, why: Why) -> Result<(), BaseError> {
         let execution = match act {
             JobAct::Terminated(execution) => Some(execution),
@@ -472,7 +480,7 @@ impl Change<'_> {
         group: &NodeGroup,
         change: impl FnOnce(&mut GroupRow),
     ) -> Result<(), BaseError> {
-        // A batch counts several times a job.
+        // Fast path: a batch updates the same counters several times per job.
         let last = self.counted.and_then(|place| self.writes.at(place));
         if !matches!(last, Some((Key::Group(last), _)) if last == group) {
             self.counted = self.writes.place(&Key::Group(group.clone()));
@@ -500,7 +508,7 @@ impl Change<'_> {
         self.put(Key::Feedback(group.clone(), run), Row::Feedback(Arc::new(row)))
     }
 
-    /// Changes the counters of a group of JobClients; what they were before is given to `change`.
+    /// Changes the feedback counters of a JobClient group. `change` receives their current values.
     pub(super) fn count_feedback(
         &mut self,
         group: &NodeGroup,
@@ -515,7 +523,7 @@ impl Change<'_> {
     pub(super) fn spec_of(&self, job: JobId, revision: u32) -> Result<Arc<JobSpec>, BaseError> {
         let missing = || BaseError::Corrupt {
             key: format!("{job} revision {revision}"),
-            problem: "it is missing".into(),
+            problem: "the row is missing".into(),
         };
         let newest = self.job(job)?.ok_or_else(missing)?;
         if newest.revision == revision {
@@ -524,9 +532,9 @@ impl Change<'_> {
         self.body(job, revision)?.map(|old| old.spec).ok_or_else(missing)
     }
 
-    /// Writes down that a run ended now.
+    /// Adds a run that has just finished to the index of finished runs.
     pub(super) fn put_finished(&mut self, group: &NodeGroup, run: RunId) -> Result<(), BaseError> {
-        // A batch ends many runs of one group.
+        // A batch finishes many runs of one group, and they share a row.
         if let Some(place) = self.finished
             && let Some((Key::Finished(begun, _, first), Write { new: Some(Row::Finished(runs)), .. })) =
                 self.writes.at(place)
@@ -544,7 +552,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// The oldest rows of runs of a group that ended from `from` on and before `to`, until they have `limit` runs.
+    /// Returns the oldest rows of a group's runs that finished in the time range `from..to`, until they hold
+    /// `limit` runs.
     pub(super) fn finished(
         &self,
         group: &NodeGroup,
@@ -558,13 +567,13 @@ impl Change<'_> {
         Ok(rows.into_iter().filter_map(Finished::read).collect())
     }
 
-    /// Keeps of a row of finished runs what is left in it.
+    /// Rewrites a row of finished runs with the runs that remain in it, or deletes it if none do.
     pub(super) fn keep_finished(&mut self, group: &NodeGroup, left: Finished) -> Result<(), BaseError> {
         let key = Key::Finished(group.clone(), left.at, left.first);
         if left.runs.is_empty() { self.delete(key) } else { self.put(key, Row::Finished(left.runs)) }
     }
 
-    /// Whether a job of this group is known, live or not.
+    /// Whether the node group has any job, active or finished.
     pub(super) fn knows_a_job_of(&self, group: &NodeGroup) -> Result<bool, BaseError> {
         let (from, to) = Key::task_keys_of(group);
         let finished = |at| Key::Finished(group.clone(), at, RunId::default());
@@ -572,7 +581,7 @@ impl Change<'_> {
             || !self.scan(&finished(Timestamp::ZERO), &finished(Timestamp::MAX), 1)?.is_empty())
     }
 
-    /// The live runs of a job.
+    /// Returns the active runs of a job.
     pub(super) fn live_runs(&self, job: JobId) -> Result<Vec<(RunId, Arc<LiveRun>)>, BaseError> {
         let (from, to) = (Key::Live(RunId { job, number: 0 }), Key::Live(RunId { job, number: u64::MAX }));
         let rows = self.scan(&from, &to, usize::MAX)?;
@@ -583,7 +592,7 @@ impl Change<'_> {
         rows.into_iter().map(live).collect()
     }
 
-    /// The TaskTracker whose current session this is, if it is online.
+    /// Returns the TaskTracker whose current session this is, if it is online.
     pub(super) fn online(
         &self,
         session: SessionId,

@@ -1,5 +1,5 @@
-//! Of thousands of rows that mostly lie side by side on disk, the little that says whether they are forgotten. Everybody waits
-//! while they are read, so the rest of each row stays unread.
+//! Reads only the few fields that decide whether a job can be purged, from thousands of rows that are mostly
+//! adjacent on disk. All other commands wait during this read, so the rest of each row is not decoded.
 
 use std::ops::Bound;
 
@@ -13,7 +13,8 @@ use crate::machine::scan::Newest;
 use crate::machine::tables::{no_key, read_key, unreadable};
 
 impl Change<'_> {
-    /// The first `limit` jobs from one id up to but without another, and what says whether they are forgotten with their runs.
+    /// Returns the first `limit` jobs in the id range `from..to`, with the fields that decide whether they
+    /// are purged with their runs.
     pub(in crate::machine) fn job_heads(
         &self,
         from: JobId,
@@ -25,7 +26,7 @@ impl Change<'_> {
         self.parts_of_rows((&Key::Job(from), &Key::Job(to)), limit, id, (codec::decode_job_head, head))
     }
 
-    /// The first `limit` task ids of a range within one node group, and whose they are.
+    /// Returns the first `limit` task ids in a range within one node group, with the jobs that hold them.
     pub(in crate::machine) fn task_holders(
         &self,
         group: &NodeGroup,
@@ -38,7 +39,8 @@ impl Change<'_> {
         self.parts_of_rows(range, limit, id, (codec::decode_task_holder, holder))
     }
 
-    /// `id` reads a key; `read` gives the part of a stored row, and `part` that of one in memory.
+    /// `id` decodes a key. `read` extracts the wanted part from an encoded row, and `part` extracts it from a
+    /// row in memory.
     fn parts_of_rows<K, T>(
         &self,
         (from, to): (&Key, &Key),

@@ -122,24 +122,24 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], whole: &'a Bytes) -> Result<
         Kind::SetToken => Command::SetToken(frame.body()?),
         Kind::Once => {
             let (id, asks, act): (RequestId, Fingerprint, Bytes) = frame.body()?;
-            // Of its own frame first, so that nothing within nothing without end is read.
+            // Checked before decoding, which bounds the depth of the recursion.
             if frame_tag(&act)? == Some(tag) {
-                return Err(CodecError::Body { tag, problem: "an act within an act".into() });
+                return Err(CodecError::Body { tag, problem: "a deduplication wrapper inside another".into() });
             }
             let act = decode_command(act)?;
             if !act.takes_once() {
-                return Err(CodecError::Body { tag, problem: "an act with a key of its own".into() });
+                return Err(CodecError::Body { tag, problem: "a deduplication wrapper around a command that does not allow one".into() });
             }
             Command::Once(Once { id, asks, act: Box::new(act) })
         }
         Kind::By => {
             let (actor, act): (Actor, Bytes) = frame.body()?;
             if frame_tag(&act)? == Some(tag) {
-                return Err(CodecError::Body { tag, problem: "an act within an act".into() });
+                return Err(CodecError::Body { tag, problem: "an audit wrapper inside another".into() });
             }
             let act = decode_command(act)?;
             if !act.is_auditable() {
-                return Err(CodecError::Body { tag, problem: "nobody asks for such an act".into() });
+                return Err(CodecError::Body { tag, problem: "an audit wrapper around a command that is not audited".into() });
             }
             Command::By(By { actor, act: Box::new(act) })
         }

@@ -63,7 +63,7 @@ pub(super) fn take<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], CodecError> {
     Ok(block)
 }
 
-/// The tag of the frame that `bytes` begin with, behind its extension block if it has one.
+/// Returns the tag of the first frame in `bytes`, skipping its extension block if it has one.
 pub(super) fn frame_tag(mut bytes: &[u8]) -> Result<Option<u8>, CodecError> {
     take(&mut bytes)?;
     Ok(bytes.first().copied())

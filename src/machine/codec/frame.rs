@@ -14,11 +14,11 @@ use crate::domain::{JobSpec, SecretParams};
 use crate::machine::command::Submit;
 use crate::machine::row::{BodyRow, JobRow};
 
-/// The format of an entry and of its frames.
+/// The format version of an entry and of its frames.
 pub(super) const VERSION: u8 = 1;
-/// Of a frame whose shape has grown: what was added stands behind the first shape.
+/// The second frame version, in which added fields follow the fields of the first version.
 const GROWN: u8 = 2;
-/// The longest body of one frame: a batch of 10,000 jobs with long names fits.
+/// The maximum size of a frame's body. A batch of 10,000 jobs with long names fits.
 const BODY_BYTES_MAX: usize = 16 << 20;
 pub(super) const HEADER_BYTES: usize = 10;
 
@@ -84,7 +84,7 @@ pub(super) fn put_frame(out: &mut impl Sink, tag: u8, body: &impl Serialize, pay
     out.overwrite(header + 6, &length(tail_bytes));
 }
 
-/// What feature level 4 added to a specification, with its length before it.
+/// Writes the fields that feature level 4 added to a job specification, prefixed with their length.
 fn put_added(out: &mut impl Sink, spec: &JobSpec) {
     let header = out.position();
     out.append(&[0; 4]);
@@ -92,7 +92,7 @@ fn put_added(out: &mut impl Sink, spec: &JobSpec) {
     out.overwrite(header, &length(out.position() - header - 4));
 }
 
-/// The same in its second version.
+/// Like [`put_frame`], but writes a frame of the second version.
 pub(super) fn put_grown(out: &mut impl Sink, tag: u8, body: &impl Serialize) {
     let header = out.position();
     put_frame(out, tag, body, &[]);
@@ -101,14 +101,14 @@ pub(super) fn put_grown(out: &mut impl Sink, tag: u8, body: &impl Serialize) {
 
 pub(super) fn put_value(out: &mut impl Sink, value: &impl Serialize) {
     bincode::serde::encode_into_writer(value, Out(out), bincode::config::standard())
-        .expect("stored types have no shape that bincode cannot write, and memory does not fail");
+        .expect("bincode can encode every stored type, and writing to memory cannot fail");
 }
 
 pub(super) fn length(bytes: usize) -> [u8; 4] {
     u32::try_from(bytes).expect("a request is at most a few MiB").to_le_bytes()
 }
 
-/// bincode writes a number at a time, so this is in place wherever it does.
+/// Adapts a [`Sink`] to bincode. bincode writes one number at a time, so `write` is inlined.
 struct Out<'a, S>(&'a mut S);
 
 impl<S: Sink> Writer for Out<'_, S> {
@@ -119,11 +119,11 @@ impl<S: Sink> Writer for Out<'_, S> {
     }
 }
 
-/// A frame, still within the bytes that it came in.
+/// A frame that borrows from its source bytes.
 #[derive(Clone, Copy)]
 pub(super) struct Frame<'a> {
     pub(super) tag: u8,
-    /// It is of the second version.
+    /// Whether the frame has the second version.
     pub(super) is_grown: bool,
     pub(super) body: &'a [u8],
     tail: &'a [u8],
@@ -132,7 +132,7 @@ pub(super) struct Frame<'a> {
 }
 
 impl<'a> Frame<'a> {
-    /// The first frame of what is left; the `grown` tags have a second version.
+    /// Takes the first frame from `rest`. Only the tags in `v2_tags` may have the second version.
     pub(super) fn take(rest: &mut &'a [u8], grown: &[u8]) -> Result<Frame<'a>, CodecError> {
         let extensions = extension_block::take(rest)?;
         need(rest, HEADER_BYTES)?;
@@ -143,7 +143,7 @@ impl<'a> Frame<'a> {
         }
         let (body, tail) = (rest.get_u32_le() as usize, rest.get_u32_le() as usize);
         if body > BODY_BYTES_MAX {
-            return Err(CodecError::TooLarge { what: "a body's length", is: body, max: BODY_BYTES_MAX });
+            return Err(CodecError::TooLarge { what: "the body length", is: body, max: BODY_BYTES_MAX });
         }
         need(rest, body.saturating_add(tail))?;
         let (body, after_body) = rest.split_at(body);
@@ -152,13 +152,13 @@ impl<'a> Frame<'a> {
         Ok(Frame { tag, is_grown, body, tail, extensions })
     }
 
-    /// The one frame that this is.
+    /// Parses bytes that must contain exactly one frame.
     pub(super) fn only(mut bytes: &'a [u8], grown: &[u8]) -> Result<Frame<'a>, CodecError> {
         let frame = Frame::take(&mut bytes, grown)?;
         ended(bytes).map(|()| frame)
     }
 
-    /// A body whose type has no payloads.
+    /// Decodes a body whose type has no payloads.
     pub(super) fn body<T: DeserializeOwned>(self) -> Result<T, CodecError> {
         let body = self.decode()?;
         ended(self.tail)?;
@@ -199,10 +199,10 @@ impl<'a> Frame<'a> {
         ended(&self.body[used..]).map(|()| body)
     }
 
-    /// The first fields of a body, and how many bytes they take.
+    /// Decodes the leading fields of the body and returns them with their encoded length.
     pub(super) fn decode_first<T: DeserializeOwned>(&self) -> Result<(T, usize), CodecError> {
-        // A body may claim eight bytes in memory for each of its own: a number that takes one may be a u64. The limit
-        // follows the length, so that a short body cannot claim, and get, what only a long one may.
+        // Decoding may allocate eight bytes per encoded byte, because a one-byte varint can be a u64. The
+        // limit scales with the body's length, so that a short body cannot cause a large allocation.
         let decoded = match self.body.len() {
             0..=0x200 => decode_within::<0x1000, T>(self.body),
             0x201..=0x1000 => decode_within::<0x8000, T>(self.body),
@@ -215,7 +215,8 @@ impl<'a> Frame<'a> {
         decoded.map_err(wrong)
     }
 
-    /// Gives each specification its payload, shared with the bytes in which the frame came.
+    /// Attaches each job specification's payload. The payload shares the source bytes instead of copying
+    /// them.
     fn fill<'s>(
         mut self,
         specs: impl Iterator<Item = &'s mut Arc<JobSpec>>,
@@ -226,7 +227,7 @@ impl<'a> Frame<'a> {
             let length = self.tail.get_u32_le() as usize;
             need(self.tail, length)?;
             let (payload, after) = self.tail.split_at(length);
-            let spec = Arc::get_mut(spec).expect("decoded just now, so nobody shares it");
+            let spec = Arc::get_mut(spec).expect("a freshly decoded specification is not shared");
             spec.payload = whole.slice_ref(payload);
             self.tail = after;
             if self.is_grown {
@@ -238,14 +239,14 @@ impl<'a> Frame<'a> {
 }
 
 impl Frame<'_> {
-    /// What stands behind a payload.
+    /// Decodes the added fields that follow a payload.
     fn added(&mut self) -> Result<(SecretParams, String), CodecError> {
         need(self.tail, 4)?;
         let length = self.tail.get_u32_le() as usize;
         need(self.tail, length)?;
         let (added, after) = self.tail.split_at(length);
         self.tail = after;
-        // Far above what the edges let in.
+        // This limit is far above the sizes that the API accepts.
         let decoded = decode_within::<0x10_0000, _>(added);
         let wrong = |error: DecodeError| CodecError::Body { tag: self.tag, problem: error.to_string() };
         let (added_fields, used) = decoded.map_err(wrong)?;

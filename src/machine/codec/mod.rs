@@ -1,12 +1,13 @@
-//! The only module that knows how commands and rows become bytes.
+//! The binary encoding of commands, replies and rows. No other module knows this format.
 //!
-//! One frame each: tag, version, length of the body, length of the tail, body, tail. The body is bincode (fields by
-//! position, integers of variable length); the tail holds payloads as they came, so that decoding shares them instead
-//! of copying. Shapes only grow: a changed shape is a new version beside the old one, and tags never move. Golden bytes
-//! in the tests hold this to its word. New fields go into the frame's extension block (`extension_block`).
+//! Each value is one frame: tag, version, body length, tail length, body, tail. The body is bincode, with
+//! positional fields and variable-length integers. The tail holds the payloads verbatim, so that decoding can
+//! share them instead of copying. The format only grows: a changed layout is a new version beside the old
+//! one, and tags never change. Golden bytes in the tests enforce this. New fields go into the frame's
+//! extension block (`extension_block`).
 //!
-//! serde attributes that bincode writes but cannot read back (`tag`, `untagged`, `flatten`, `skip_serializing_if`) are
-//! not for stored types.
+//! Stored types must not use serde attributes that bincode can write but cannot read back (`tag`, `untagged`,
+//! `flatten`, `skip_serializing_if`).
 
 mod commands;
 mod extension_block;
@@ -26,23 +27,24 @@ use commands::{put_command, take_command};
 use extension_block::put_extended;
 use frame::{ByteCount, Frame, HEADER_BYTES, VERSION, ended, need, put_frame, put_grown};
 
-/// The most commands that an entry may claim to have, far above what admission lets in.
+/// The maximum command count that a decoded entry may declare. It is far above the limit of admission
+/// control.
 const COMMANDS_MAX: usize = 65_536;
 
-/// Bytes that are not what they should be.
+/// The reason why bytes could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    #[error("the bytes end after {have} of {need}")]
+    #[error("the data is truncated: {have} of {need} bytes")]
     Truncated { have: usize, need: usize },
-    #[error("version {0} is not known; it was written by a newer release")]
+    #[error("unknown format version {0}; it was written by a newer release")]
     Version(u8),
-    #[error("tag {0} is not known; it was written by a newer release")]
+    #[error("unknown tag {0}; it was written by a newer release")]
     Tag(u8),
-    #[error("the body of tag {tag} is wrong: {problem}")]
+    #[error("invalid body for tag {tag}: {problem}")]
     Body { tag: u8, problem: String },
-    #[error("{0} bytes are left over")]
+    #[error("{0} unexpected trailing bytes")]
     Trailing(usize),
-    #[error("{what} is {is}; at most {max}")]
+    #[error("{what} is {is}, but the maximum is {max}")]
     TooLarge { what: &'static str, is: usize, max: usize },
 }
 
@@ -64,7 +66,7 @@ mod reply_tag {
     pub(super) const SWITCHED: u8 = 35;
 }
 
-/// An entry as the log stores it and as JobTrackers send it.
+/// Encodes an entry for the log and for replication.
 pub fn encode_entry(entry: &LogEntry) -> Bytes {
     let mut out = BytesMut::with_capacity(256 * entry.commands.len() + 16);
     out.put_u8(VERSION);
@@ -78,8 +80,10 @@ pub fn encode_entry(entry: &LogEntry) -> Bytes {
     out.freeze()
 }
 
+/// Decodes a log entry.
+///
 /// # Errors
-/// If the bytes are not exactly one entry that this version knows.
+/// Fails unless the bytes are exactly one entry that this version knows.
 pub fn decode_entry(bytes: Bytes) -> Result<LogEntry, CodecError> {
     let mut rest = &bytes[..];
     need(rest, 13)?;
@@ -99,7 +103,7 @@ pub fn decode_entry(bytes: Bytes) -> Result<LogEntry, CodecError> {
     ended(rest).map(|()| LogEntry { at, commands })
 }
 
-/// One command, for forwarding to the leader.
+/// Encodes one command, for forwarding to the leader.
 pub fn encode_command(command: &Command) -> Bytes {
     let mut out = BytesMut::with_capacity(256);
     put_command(&mut out, command);
@@ -113,30 +117,34 @@ pub fn encoded_len(command: &Command) -> usize {
     count.0
 }
 
+/// Decodes one command.
+///
 /// # Errors
-/// If the bytes are not exactly one command that this version knows.
+/// Fails unless the bytes are exactly one command that this version knows.
 pub fn decode_command(bytes: Bytes) -> Result<Command, CodecError> {
     let mut rest = &bytes[..];
     let command = take_command(&mut rest, &bytes)?;
     ended(rest).map(|()| command)
 }
 
-/// Who wants a command that is forwarded.
+/// Encodes the caller of a forwarded command.
 pub fn encode_actor(actor: &Actor) -> Bytes {
     let mut out = BytesMut::with_capacity(64);
     put_frame(&mut out, CommandKind::By as u8, actor, &[]);
     out.freeze()
 }
 
+/// Decodes the caller of a forwarded command.
+///
 /// # Errors
-/// If the bytes are not exactly one actor.
+/// Fails unless the bytes are exactly one actor.
 pub fn decode_actor(bytes: &Bytes) -> Result<Actor, CodecError> {
     Frame::only(bytes, &[])?.body()
 }
 
-/// A reply on its way back to the JobTracker that forwarded the command.
+/// Encodes a reply for the JobTracker that forwarded the command.
 ///
-/// `Dispatched` never travels: only the leader dispatches, and it pushes by itself.
+/// `Dispatched` is never sent: only the leader dispatches, and it pushes the runs itself.
 pub fn encode_reply(reply: &Reply) -> Bytes {
     use reply_tag as t;
     let mut out = BytesMut::with_capacity(64);
@@ -159,8 +167,10 @@ pub fn encode_reply(reply: &Reply) -> Bytes {
     out.freeze()
 }
 
+/// Decodes a reply.
+///
 /// # Errors
-/// If the bytes are not exactly one reply that this version knows.
+/// Fails unless the bytes are exactly one reply that this version knows.
 pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
     use reply_tag as t;
     let frame = Frame::only(&bytes, &[])?;
@@ -180,7 +190,7 @@ pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
         t::SWITCHED => Reply::Switched(frame.body()?),
         t::AGAIN => match decode_reply(frame.body()?)? {
             Reply::Again(_) => {
-                return Err(CodecError::Body { tag: t::AGAIN, problem: "an answer within an answer".into() });
+                return Err(CodecError::Body { tag: t::AGAIN, problem: "a duplicate reply inside another".into() });
             }
             first => Reply::Again(Box::new(first)),
         },
@@ -188,7 +198,7 @@ pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
     })
 }
 
-/// A row as the disk stores it; its tag is its key's.
+/// Encodes a row for the disk. The frame has the same tag as the row's key.
 pub fn encode_row(row: &Row) -> Bytes {
     let mut out = BytesMut::with_capacity(128);
     put_row(&mut out, row);
@@ -204,12 +214,12 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::Body(r) => {
             put_extended(out, &r.spec, |out| put_frame(out, tag::BODY, r, std::slice::from_ref(&r.spec)))
         }
-        // The flag said whether the job lives. It is always set now, and not read.
+        // Older releases stored whether the job is active in this flag. It is now always true and never read.
         Row::TaskKey(job) => put_frame(out, tag::TASK_KEY, &(*job, true), &[]),
         Row::Live(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::LIVE, r, &[])),
         Row::Periodic(r) => put_frame(out, tag::PERIODIC, r, &[]),
         Row::Ledger(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::LEDGER, r, &[])),
-        // As it was when each run had a row.
+        // An empty body is the original format, in which each run had its own row.
         Row::Finished(r) if r.is_empty() => put_frame(out, tag::FINISHED, &(), &[]),
         Row::Finished(r) => put_frame(out, tag::FINISHED, r, &[]),
         Row::JobLog(r) => put_frame(out, tag::JOB_LOG, r.as_ref(), &[]),
@@ -242,8 +252,10 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
     }
 }
 
+/// Decodes a row.
+///
 /// # Errors
-/// If the bytes are not exactly one row that this version knows.
+/// Fails unless the bytes are exactly one row that this version knows.
 pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
     let frame = Frame::only(&bytes, &[tag::META, tag::JOB, tag::BODY])?;
     Ok(match frame.tag {
@@ -291,10 +303,10 @@ fn take_meta(frame: Frame<'_>) -> Result<MetaRow, CodecError> {
     Ok(meta.with(added))
 }
 
-/// The node group, priority and state of a live run, whose first fields they are among.
+/// Decodes only the node group, priority and state of an active run, which are among its leading fields.
 ///
 /// # Errors
-/// If the bytes do not begin with a live run.
+/// Fails if the bytes are not an active run.
 pub(super) fn decode_live_head(row: &[u8]) -> Result<(NodeGroup, i32, LiveState), CodecError> {
     let frame = Frame::only(row, &[])?;
     if frame.tag != tag::LIVE {
@@ -304,10 +316,10 @@ pub(super) fn decode_live_head(row: &[u8]) -> Result<(NodeGroup, i32, LiveState)
     Ok((node_group, priority, state))
 }
 
-/// What of a job says whether it is forgotten with its run.
+/// Decodes only the fields of a job that decide whether it is purged with its run.
 ///
 /// # Errors
-/// If the bytes do not begin with a job.
+/// Fails if the bytes do not start with a job row.
 pub(super) fn decode_job_head(row: &[u8]) -> Result<JobHead, CodecError> {
     let frame = Frame::take(&mut &*row, &[tag::JOB])?;
     if frame.tag != tag::JOB {
@@ -318,10 +330,10 @@ pub(super) fn decode_job_head(row: &[u8]) -> Result<JobHead, CodecError> {
     Ok(JobHead { revision, next_number, task_id, node_group, job_type: schedule.job_type() })
 }
 
-/// Whose a task key is.
+/// Decodes the job that holds a task key.
 ///
 /// # Errors
-/// If the bytes are no row of a task key.
+/// Fails if the bytes are not a task key row.
 pub(super) fn decode_task_holder(row: &[u8]) -> Result<JobId, CodecError> {
     let frame = Frame::only(row, &[])?;
     if frame.tag == tag::TASK_KEY {

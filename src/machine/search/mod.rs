@@ -1,9 +1,10 @@
-//! The leader's search for what can be forgotten, beside whoever applies entries. What it finds goes into the log as [`Forget`], so
-//! that no replica has to read the jobs that it forgets.
+//! The leader's search for jobs to purge, which runs concurrently with applying entries. The result goes into
+//! the log as a [`Purge`] command, so that replicas do not have to read the jobs that they purge.
 //!
-//! It has three steps: the tables tell the oldest runs, the disk alone tells what lies around them, and the tables tell what has
-//! changed since. Only the second one takes long, and it holds nothing. The search is no part of what replicas must agree on: it may
-//! find less, or differ between releases, but what it says must be true.
+//! The search has three steps: get the oldest runs from the tables, read their jobs and the adjacent rows
+//! from disk, and check the tables for changes made in the meantime. Only the second step is slow, and it
+//! holds no lock. Replicas need not agree on the search: it may miss jobs or differ between releases, but its
+//! result must be correct.
 
 mod neighbours;
 mod stretches;
@@ -23,13 +24,14 @@ use super::tables::Tables;
 use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
 use neighbours::Around;
 
-/// A layer reaches the disk about once a second, and a search takes milliseconds.
+/// The number of attempts. A flush invalidates a search, but flushes happen about once a second and a search
+/// takes milliseconds.
 const TRIES: usize = 3;
 
-/// What can be forgotten now; none where `Expire` does as well.
+/// Returns a command that purges the expired jobs, or `None` if `Expire` would be just as efficient.
 ///
 /// # Errors
-/// If the disk fails.
+/// Fails if the disk fails.
 pub fn search(machine: &RwLock<Machine>) -> Result<Option<Forget>, BaseError> {
     for _ in 0..TRIES {
         let oldest = machine.read().tables().oldest()?;
@@ -42,17 +44,17 @@ pub fn search(machine: &RwLock<Machine>) -> Result<Option<Forget>, BaseError> {
     Ok(None)
 }
 
-/// The runs that are to go.
+/// The runs to purge.
 #[derive(Debug)]
 pub(super) struct Oldest {
     base: Arc<dyn Base>,
     on_disk_up_to: u64,
     of_groups: Vec<(NodeGroup, u32)>,
-    /// Those that may have been the only ones of their jobs.
+    /// The jobs whose first run is to be purged. That may have been their only run.
     first_runs: Vec<JobId>,
 }
 
-/// The same with what the disk has of them.
+/// The runs to purge, with the related rows read from disk.
 #[derive(Debug)]
 pub(super) struct Read {
     oldest: Oldest,
@@ -60,7 +62,7 @@ pub(super) struct Read {
 }
 
 impl Tables {
-    /// Whether a node group may have runs that are too old, or too many.
+    /// Whether any node group may have runs that exceed the retention time or count.
     pub fn has_old_runs(&self) -> bool {
         let limits = &self.meta.limits;
         let (too_old, runs_max) = (self.meta.now - limits.finished_kept, limits.finished_runs_max);
@@ -95,7 +97,8 @@ impl Tables {
 }
 
 impl Oldest {
-    /// None if too few of them are plain.
+    /// Reads the related rows from disk. Returns `None` if too few of the jobs are simple enough to purge by
+    /// range.
     pub(super) fn read(mut self) -> Result<Option<Read>, BaseError> {
         if !self.is_worth(self.first_runs.len()) {
             return Ok(None);
@@ -105,7 +108,8 @@ impl Oldest {
         Ok(around.map(|around| Read { oldest: self, around }))
     }
 
-    /// Whether so many plain jobs leave few enough runs that the replicas must look into themselves.
+    /// Whether purging this many simple jobs by range leaves few enough runs for the replicas to look up
+    /// themselves.
     fn is_worth(&self, plain: usize) -> bool {
         let runs: usize = self.of_groups.iter().map(|(_, runs)| *runs as usize).sum();
         plain > 0 && runs.saturating_sub(plain) <= EXPIRE_MAX
@@ -113,17 +117,18 @@ impl Oldest {
 }
 
 impl Read {
-    /// A layer went to disk meanwhile, so nobody can tell any more what it changed.
+    /// Whether a write buffer was flushed during the search. Its changes can then no longer be checked.
     pub(super) fn is_overtaken(&self, tables: &Tables) -> bool {
         tables.on_disk_up_to() != self.oldest.on_disk_up_to || !Arc::ptr_eq(tables.base(), &self.oldest.base)
     }
 
-    /// What is true now, if it [was not overtaken](Self::is_overtaken).
+    /// Builds the command from the current tables. The search must [not be stale](Self::is_stale).
     pub(super) fn found(&self, tables: &Tables) -> Result<Option<Forget>, BaseError> {
         let (from, to) = (Key::Deleted(JobId(Position::MIN)), Key::Deleted(JobId(Position::MAX)));
         let jobs = stretches::of_jobs(tables, &self.around.jobs);
         let plain = jobs.iter().map(|stretch| stretch.jobs as usize).sum();
-        // What is left of deleted jobs has no row of a job by which it could be seen. `Expire` takes it away.
+        // The remaining rows of a deleted job have no job row, so the search cannot see them. Leave them to
+        // `Expire`.
         if !self.oldest.is_worth(plain)
             || tables.scan(Bound::Included(&from), &to).next().transpose()?.is_some()
         {

@@ -1,4 +1,4 @@
-//! What the disk has of old jobs and their task keys, with whatever lies between them.
+//! Reads expired jobs and their task keys from disk, together with the rows between them.
 
 use std::collections::BTreeMap;
 
@@ -9,22 +9,24 @@ use crate::machine::key::Key;
 use crate::machine::queue::alive;
 use crate::machine::tables::{no_key, read_key, unreadable};
 
-/// Rows that are read at first, and at least. To find a place costs about as much. Tests are to see several reads.
+/// The initial and minimum number of rows per read. A seek costs about as much as reading this many rows. It
+/// is small in tests so that they need several reads.
 const ROWS_MIN: usize = if cfg!(test) { 2 } else { 32 };
-/// As long as one row in so many is wanted, the next read takes as many times more.
+/// While at least one row in this many is wanted, each read is this many times larger than the previous one.
 const DENSE: usize = 8;
-/// With more jobs that have lines in the job log, the search is given up.
+/// The search is abandoned if more than this many jobs have lines in the job log.
 const WITH_LINES_MAX: usize = 256;
 
-/// Rows between which the disk has no others.
+/// Rows that are consecutive on disk.
 #[derive(Debug)]
 pub(super) struct Neighbours<K, V> {
     pub(super) rows: Vec<(K, V)>,
-    /// The row after them, if it is known.
+    /// The key of the next row on disk, if it is known.
     pub(super) end: Option<K>,
 }
 
-/// Jobs, and whether each is plain and to go: it ran once, that run is old, and the job log has nothing of it.
+/// Jobs, each with a flag that it is simple and can be purged: it ran once, that run has expired, and it has
+/// no lines in the job log.
 pub(super) type Jobs = Neighbours<JobId, bool>;
 /// Task keys and their holders.
 pub(super) type Tasks = Neighbours<TaskId, JobId>;
@@ -36,7 +38,8 @@ pub(super) struct Around {
 }
 
 impl Around {
-    /// Of jobs in the order of their ids. None if too many of them have lines in the job log.
+    /// Reads the rows around the jobs in `old`, which must be sorted. Returns `None` if too many of them have
+    /// lines in the job log.
     pub(super) fn read(base: &dyn Base, old: &[JobId]) -> Result<Option<Around>, BaseError> {
         let Some(old) = without_lines(base, old)? else { return Ok(None) };
         let table = Table {
@@ -65,7 +68,8 @@ impl Around {
     }
 }
 
-/// One look for each job that has lines, or for each run of others between them.
+/// Returns the jobs that have no lines in the job log. It takes one seek per job that has lines, or per
+/// sequence of other jobs between them.
 fn without_lines(base: &dyn Base, mut jobs: &[JobId]) -> Result<Option<Vec<JobId>>, BaseError> {
     let mut without = Vec::with_capacity(jobs.len());
     for _ in 0..WITH_LINES_MAX {
@@ -99,7 +103,7 @@ fn task_keys(
     Ok((group, keys))
 }
 
-/// How one table, or a node group's part of it, is read.
+/// Reads one table, or one node group's part of it.
 struct Table<'a, K, V> {
     base: &'a dyn Base,
     end: Vec<u8>,
@@ -109,7 +113,8 @@ struct Table<'a, K, V> {
 }
 
 impl<K: Ord + Clone, V> Table<'_, K, V> {
-    /// All wanted rows that there are, in their order: where they lie close together with what is between them, else each alone.
+    /// Returns all wanted rows that exist, in order. Dense ranges are scanned, including the rows in between;
+    /// sparse rows are read individually.
     fn around(&self, mut wanted: &[K]) -> Result<Vec<Neighbours<K, V>>, BaseError> {
         let mut found: Vec<Neighbours<K, V>> = Vec::new();
         let (mut together, mut alone) = (ROWS_MIN, 0);
@@ -125,7 +130,8 @@ impl<K: Ord + Clone, V> Table<'_, K, V> {
                 }
                 Some(_) | None => found.push(next),
             }
-            // Task ids in no order are far apart throughout; jobs that ended late are a few before all others.
+            // Unordered task ids are sparse throughout, whereas jobs that finished late are only a few sparse
+            // rows before a dense range.
             (together, alone) = if passed > 1 && passed * DENSE >= limit {
                 (limit * DENSE, 0)
             } else {

@@ -1,5 +1,6 @@
-//! What the disk has side by side, as it is with the layers above it: what went meanwhile is no obstacle, and what was changed is left
-//! out.
+//! Turns rows that are consecutive on disk into the ranges of a `Purge` command, taking the write buffers
+//! into account. A row that was deleted in the meantime does not split a range, and a range in which a row
+//! was changed is left out.
 
 use super::neighbours::{Jobs, Tasks};
 use crate::domain::{NodeGroup, TaskId};
@@ -18,7 +19,8 @@ pub(super) fn of_jobs(rows: &Rows<'_>, on_disk: &[Jobs]) -> Vec<Stretch> {
                 let stretch = open.get_or_insert(Stretch { from: id, to: id, jobs: 0 });
                 (stretch.to, stretch.jobs) = (id.next(), stretch.jobs + 1);
             } else if !is_gone(rows, &Key::Job(id)) {
-                // Up to the next job that there is, so that the ranges of several commands become one.
+                // Extend the range up to the next existing job, so that the ranges of successive commands
+                // merge.
                 stretches.extend(open.take().map(|stretch| Stretch { to: id, ..stretch }));
             }
         }
@@ -28,7 +30,7 @@ pub(super) fn of_jobs(rows: &Rows<'_>, on_disk: &[Jobs]) -> Vec<Stretch> {
     stretches
 }
 
-/// The task keys of a node group that are held by the jobs that go.
+/// Returns the task keys of a node group that are held by the purged jobs.
 pub(super) fn of_tasks(rows: &Rows<'_>, found: &Forget, group: &NodeGroup, on_disk: &[Tasks]) -> FreeTasks {
     let key = |task: &TaskId| Key::TaskKey(group.clone(), task.clone());
     let (mut ranges, mut within, mut alone) = (Vec::new(), Vec::new(), Vec::new());
@@ -48,7 +50,7 @@ pub(super) fn of_tasks(rows: &Rows<'_>, found: &Forget, group: &NodeGroup, on_di
                 end_at(&mut free, Some(task));
             }
         }
-        // Where it is not known what comes next, the last one ends the range.
+        // If the next key is unknown, the last key ends the range and is deleted individually.
         let last = if keys.end.is_none() { free.pop() } else { None };
         end_at(&mut free, keys.end.as_ref().or(last));
         alone.extend(last);
