@@ -1,7 +1,8 @@
-//! Which TaskTracker gets the work. Pure: the roster and what is ready come in, a deal goes out.
+//! Chooses how many ready runs each TaskTracker gets. Pure: the roster and the ready counts are the inputs.
 //!
-//! A burst is dealt in chunks of ceil(ready / TaskTrackers), so that it spreads over all of them; ties go to the one
-//! that got work longest ago. What is left goes round again until nothing is ready or nothing is free.
+//! A burst is assigned in chunks of ceil(ready / TaskTrackers), so that it spreads over all of them. Ties go
+//! to the least recently used TaskTracker. The remainder is assigned in further rounds until no run is ready
+//! or no slot is free.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +10,10 @@ use super::roster::Roster;
 use super::takes;
 use crate::domain::{Kind, NodeGroup, SessionId};
 
-/// How many runs of each kind are ready and not yet asked for.
+/// The number of ready runs of each kind for which no `Dispatch` has been proposed yet.
 pub type Ready = BTreeMap<Kind, usize>;
 
-/// Deals what is ready in a group and reserves the slots.
+/// Assigns the ready runs of a node group to its TaskTrackers and reserves the slots.
 pub(super) fn deal(roster: &mut Roster, group: &NodeGroup, mut ready: Ready) -> Vec<(SessionId, u32)> {
     let mut left: usize = ready.values().sum();
     let mut wants: BTreeMap<SessionId, u32> = BTreeMap::new();
@@ -45,7 +46,7 @@ pub(super) fn deal(roster: &mut Roster, group: &NodeGroup, mut ready: Ready) -> 
     deal
 }
 
-/// Takes up to `most` of the kinds that are taken; returns how many.
+/// Takes up to `limit` ready runs of the accepted kinds and returns their number.
 fn take(ready: &mut Ready, kinds: &BTreeSet<Kind>, most: u32) -> u32 {
     let mut taken = 0;
     for (_, count) in ready.iter_mut().filter(|(kind, _)| takes(kinds, kind)) {
@@ -76,7 +77,7 @@ mod tests {
         for (session, capacity, kinds) in trackers {
             let kinds = kinds.iter().map(|name| kind(name)).collect();
             let attached = Attached { stream: 1, node_group: group(), kinds, capacity: *capacity };
-            #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+            #[expect(clippy::disallowed_methods, reason = "the test needs only an arbitrary starting time")]
             roster.attach(Instant::now(), SessionId::from_u64(*session), attached, 0);
         }
         roster

@@ -1,9 +1,10 @@
-//! LTS's ClientNotifier: which JobClient is told which feedback, as soft state of the leader. Pure: streams, answers and
-//! the clock come in, what to tell and what to propose goes out.
+//! Decides which JobClient receives which feedback, like LTS's ClientNotifier. This is soft state of the
+//! leader. Pure: streams, responses and the time are inputs, and the deliveries and proposals are outputs.
 //!
-//! What is told waits at one JobClient at a time, until it answers, its stream ends, or [`ANSWER_WITHIN`] is over: then it
-//! counts as a failed try. Each has its own time, so one that hangs or fails takes one place of a window and delays no
-//! other. All of this may be lost: the next leader finds in the tables what was not heard, and tells it again.
+//! An item is in flight to one JobClient at a time, until that client responds, its stream ends or
+//! [`RESPONSE_TIMEOUT`] passes. A timeout counts as a failed attempt. Each item has its own deadline, so a
+//! handler that hangs or fails occupies one position in the window and delays no other item. All of this
+//! state may be lost: the next leader finds the unacknowledged feedback in the tables and delivers it again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -12,23 +13,23 @@ use crate::domain::{Identity, NodeGroup, RunId, Scope, Timestamp};
 
 /// How long a handler may take before it counts as failed.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(60);
-/// The most that a JobClient may have without having answered.
+/// The maximum window: the number of unacknowledged items that one JobClient may hold.
 pub const WINDOW_MAX: u32 = 1024;
-/// What a window is when a JobClient does not say.
+/// The window of a JobClient that does not specify one.
 pub const WINDOW_DEFAULT: u32 = 64;
 
-/// A JobClient that listens.
+/// A JobClient's subscription to feedback.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listening {
     pub node_group: NodeGroup,
     pub identity: Identity,
-    /// Drawn once per process start.
+    /// A random incarnation id, generated once per process start.
     pub start: u64,
-    /// How many it takes before it has answered.
+    /// The number of unacknowledged items that the JobClient accepts.
     pub window: u32,
-    /// When its stream began.
+    /// When the stream was opened.
     pub since: Timestamp,
-    /// It receives feedback about these jobs only.
+    /// The JobClient receives feedback only about jobs in this scope.
     pub scope: Scope,
 }
 
@@ -36,7 +37,7 @@ pub struct Listening {
 struct Listener {
     listening: Listening,
     told: BTreeSet<RunId>,
-    /// A running number: the smaller, the longer ago it was told something.
+    /// A sequence number of the last delivery, for least-recently-used selection.
     last_used: u64,
 }
 
@@ -46,18 +47,18 @@ impl Listener {
     }
 }
 
-/// What became of one feedback that is not waiting to be told.
+/// The state of a feedback item that is not waiting for delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
-    /// A JobClient has it and has not answered.
+    /// A JobClient has received the item and has not responded.
     At { stream: u64, until: Instant, attempt: u32 },
-    /// Its answer is proposed.
+    /// The response has been proposed to the log.
     Answered,
-    /// It is outside the scope of every listener of its group, and waits for another one.
+    /// The item is outside the scope of every listener of its group, and waits for another listener.
     Unclaimed,
 }
 
-/// One that was not answered in time.
+/// A delivery that timed out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unanswered {
     pub node_group: NodeGroup,
@@ -70,7 +71,7 @@ pub struct ClientNotifier {
     listeners: BTreeMap<u64, Listener>,
     groups: BTreeMap<NodeGroup, BTreeSet<u64>>,
     places: BTreeMap<NodeGroup, BTreeMap<RunId, Place>>,
-    /// When the next answer is overdue.
+    /// The deliveries in flight, ordered by deadline.
     overdue: BTreeSet<(Instant, NodeGroup, RunId)>,
     uses: u64,
 }
@@ -82,8 +83,8 @@ impl ClientNotifier {
         self.listeners.insert(stream, Listener { listening, told: BTreeSet::new(), last_used: 0 });
     }
 
-    /// A stream ended: what it had not answered waits again, at once and with no try counted, since nothing is known of its
-    /// handlers. Returns its group.
+    /// Removes a stream that ended and returns its group. Its unacknowledged items can be delivered again
+    /// immediately. No attempt is counted, because it is unknown whether their handlers ran.
     pub fn detach(&mut self, stream: u64) -> Option<NodeGroup> {
         let Listener { listening, told, .. } = self.listeners.remove(&stream)?;
         let group = listening.node_group;
@@ -100,7 +101,7 @@ impl ClientNotifier {
         Some(group)
     }
 
-    /// The groups that somebody listens for.
+    /// The groups that have a listener.
     pub fn groups(&self) -> impl Iterator<Item = &NodeGroup> {
         self.groups.keys()
     }
@@ -113,13 +114,14 @@ impl ClientNotifier {
         self.listeners.get(&stream).map(|listener| &listener.listening.node_group)
     }
 
-    /// How many more could be told to a group now.
+    /// The number of further items that the group's listeners can accept now.
     pub fn room(&self, group: &NodeGroup) -> usize {
         let of_group = self.groups.get(group).into_iter().flatten();
         of_group.filter_map(|stream| self.listeners.get(stream)).map(Listener::room).sum()
     }
 
-    /// Whether it is neither at a JobClient nor answered.
+    /// Whether the item is waiting for delivery: it is not in flight, unclaimed or awaiting the commit of its
+    /// response.
     pub fn is_waiting(&self, group: &NodeGroup, run: RunId) -> bool {
         !self.places.get(group).is_some_and(|places| places.contains_key(&run))
     }
@@ -130,8 +132,9 @@ impl ClientNotifier {
         Some(&listener.listening.scope).filter(|scope| !scope.is_all())
     }
 
-    /// Picks the JobClient that was told something the longest ago among those that have room and whose scope `covers` the run.
-    /// If no scope does, the run stops waiting until another JobClient attaches, so that it does not block the queue.
+    /// Assigns an item to the least recently used JobClient that has room and whose scope `covers` the run,
+    /// and returns its stream. If no scope does, the item is set aside until another JobClient attaches, so
+    /// that it does not block the queue.
     pub fn tell(
         &mut self,
         now: Instant,
@@ -158,7 +161,8 @@ impl ClientNotifier {
         Some(stream)
     }
 
-    /// A JobClient answered; the answer counts whoever is told it now. It is not told again until [`Self::concluded`].
+    /// Records a JobClient's response. It counts even if the item is now in flight to another JobClient. The
+    /// item is not delivered again before [`Self::proposal_finished`] is called.
     pub fn answered(&mut self, stream: u64, runs: &[RunId]) {
         let Some(group) = self.group_of(stream).cloned() else { return };
         for run in runs {
@@ -167,7 +171,7 @@ impl ClientNotifier {
         }
     }
 
-    /// The proposed answers were applied, or are lost: from here on the tables tell.
+    /// Records that the proposed responses were applied or lost. From now on the tables are authoritative.
     pub fn concluded(&mut self, group: &NodeGroup, runs: &[RunId]) {
         for run in runs {
             let places = self.places.get(group);
@@ -177,7 +181,7 @@ impl ClientNotifier {
         }
     }
 
-    /// What was not answered in time, as failed tries to propose; `limit` bounds one look.
+    /// Returns at most `limit` deliveries that timed out. The caller proposes them as failed attempts.
     pub fn unanswered(&mut self, now: Instant, limit: usize) -> Vec<Unanswered> {
         let mut found = Vec::new();
         while found.len() < limit
@@ -194,12 +198,13 @@ impl ClientNotifier {
         found
     }
 
-    /// When [`Self::unanswered`] would find something.
+    /// The earliest time at which [`Self::take_timed_out`] would return something.
     pub fn next_check(&self) -> Option<Instant> {
         self.overdue.first().map(|(until, ..)| *until)
     }
 
-    /// The leader itself was frozen: answers that it did not read are not missing.
+    /// Restarts all deadlines after the leader's own process was paused, because responses may be waiting
+    /// unread.
     pub fn thawed(&mut self, now: Instant) {
         let until = now + ANSWER_WITHIN;
         let places = self.places.iter_mut();
@@ -266,7 +271,7 @@ mod tests {
             };
             notifier.attach(*stream, listening);
         }
-        #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+        #[expect(clippy::disallowed_methods, reason = "the test needs only an arbitrary starting time")]
         let now = Instant::now();
         (notifier, now)
     }
@@ -280,10 +285,10 @@ mod tests {
         assert_eq!(told, [Some(1), Some(2), Some(1), None]);
         assert!(!notifier.is_waiting(&shop, run(0)) && notifier.is_waiting(&shop, run(3)));
         notifier.answered(2, &[run(1)]);
-        assert!(!notifier.is_waiting(&shop, run(1)), "its answer is on its way into the log");
+        assert!(!notifier.is_waiting(&shop, run(1)), "its response is being committed");
         assert_eq!(notifier.tell(now, &shop, (run(3), 1), |_| true), Some(2));
         notifier.concluded(&shop, &[run(1)]);
-        assert!(notifier.is_waiting(&shop, run(1)), "the tables say that it is gone, or that it is not");
+        assert!(notifier.is_waiting(&shop, run(1)), "the tables now decide whether it still exists");
     }
 
     #[test]

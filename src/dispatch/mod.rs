@@ -1,8 +1,10 @@
-//! Who gets the work, and who is gone: the leader's soft state, as a pure step.
+//! The dispatcher: decides which TaskTrackers get runs and detects silent TaskTrackers and overdue runs. This
+//! is soft state of the leader.
 //!
-//! `step(now, event)` changes the roster and says what the leader should do; it does no IO, reads no clock and proposes
-//! nothing itself. All of it may be lost at any time: a new leader builds it again from the tables and the hellos, and
-//! whatever it believes, the machine decides (`machine::apply::dispatch`).
+//! `step(now, event)` updates the roster and returns the actions that the leader should take. It does no I/O,
+//! reads no clock and proposes nothing itself. The state may be lost at any time: a new leader rebuilds it
+//! from the tables and from the hello messages of TaskTrackers. The state machine has the final decision on
+//! every dispatch (`machine::apply::dispatch`).
 
 mod choose;
 pub mod client_notifier;
@@ -21,67 +23,69 @@ use crate::domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
 use crate::machine::reply::Push;
 use crate::planted::{self, Bug};
 
-/// How long a session that gave pushes back is given no other: what fills its slots, such as executions that were
-/// reclaimed and do not stop, is unknown to the tables, and the same runs would go to and fro as fast as entries commit.
+/// How long a session that returned pushes gets no new ones. Its slots may be occupied by work that the
+/// tables do not show, such as reclaimed executions that do not stop. Without this backoff, the same runs
+/// would be pushed and returned as fast as entries commit.
 const RETURN_REST: Duration = Duration::from_millis(200);
 
-/// How the leader treats silence and overdue runs.
+/// The timeouts for silent sessions and overdue runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
-    /// A session that was not heard for this long is offline.
+    /// A session that has sent nothing for this long is offline.
     pub reclaim_after: Duration,
-    /// How long user code may take to stop after it was asked.
+    /// How long user code may take to stop after it was asked to.
     pub terminate_grace: Duration,
 }
 
-/// What the leader's loop saw.
+/// An input from the leader's loop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A session's stream is open. `executing` is what the tables say that it executes.
+    /// A session's stream was opened. `executing` is its number of executions according to the tables.
     Attached { session: SessionId, attached: Attached, executing: usize },
-    /// A session's stream broke; that proves nothing about its process.
+    /// A session's stream broke. This does not mean that its process has died.
     Detached { session: SessionId, stream: u64 },
-    /// A session that the tables know as online, found when the leader recovered.
+    /// A new leader found this session online in the tables.
     Known { session: SessionId, node_group: NodeGroup },
     /// The session is offline in the tables.
     Gone { session: SessionId },
-    /// Anything came from the session.
+    /// A message arrived from the session.
     Heard { session: SessionId },
-    /// The TaskTracker takes no more pushes, or takes them again.
+    /// The TaskTracker stopped or resumed accepting pushes.
     Accepting { session: SessionId, accepting: bool },
     /// A `Dispatch` was applied.
     Started { session: SessionId, asked: u32, pushes: Vec<Push> },
-    /// A `Dispatch` was lost with its proposal.
+    /// The proposal of a `Dispatch` was lost.
     Lost { session: SessionId, asked: u32 },
-    /// It is proposed that executions of the session ended: their slots may be asked for in the same entry.
+    /// The end of these executions was proposed, so their slots may be reused in the same log entry.
     Freed { session: SessionId, executions: Vec<ExecutionId> },
-    /// That proposal was applied or is lost: from here on the tables tell.
+    /// The proposal reported by `Freed` was applied or lost. From now on the tables are authoritative.
     Concluded { session: SessionId, executions: usize },
-    /// The session gave pushes back: it has less room than the tables say.
+    /// The session returned pushes, so it has fewer free slots than the tables show.
     Returned { session: SessionId },
-    /// The tables say that the session executes this many and may have so many at a time. Told before each `Ready`: the tables may be ahead of the
-    /// replies that the leader has seen, so a count that was kept up to date by replies would drift.
+    /// The session's number of executions and its concurrency, according to the tables. This is sent before
+    /// each `Ready`: the tables may be ahead of the replies that the leader has seen, so a count maintained
+    /// from replies would drift.
     Counted { session: SessionId, executing: usize, slots: u32 },
-    /// These groups have this much ready, all that is in flight included.
+    /// The numbers of ready runs of these node groups, taking all proposals in flight into account.
     Ready { groups: BTreeMap<NodeGroup, Ready> },
-    /// The leader itself was frozen: what it did not hear is not silence.
+    /// The leader's own process was paused. That time does not count as silence of the sessions.
     Thawed,
     /// Time passed.
     Tick,
 }
 
-/// What the leader's loop should do.
+/// An action that the leader's loop should take.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Intent {
-    /// Propose to start up to `want` runs.
+    /// Propose to start up to `runs_max` runs.
     Dispatch { session: SessionId, want: u32 },
     /// Propose that the session is offline: it was silent for too long.
     Offline { session: SessionId },
-    /// Tell the session to stop an execution that is past its run timeout.
+    /// Ask the session to stop an execution that has exceeded its run timeout.
     Terminate { session: SessionId, execution: ExecutionId, run: RunId },
-    /// Propose to take back an execution that did not stop.
+    /// Propose to reclaim an execution that did not stop.
     Reclaim { execution: ExecutionId },
-    /// TaskTrackers of the group may be given work again.
+    /// Try to dispatch in this node group again, because a TaskTracker's backoff has ended.
     Look { node_group: NodeGroup },
 }
 
@@ -93,7 +97,7 @@ pub struct Dispatcher {
 }
 
 impl Dispatcher {
-    /// A leader begins: no session has been silent yet.
+    /// Creates the dispatcher of a new leader, for which no session has been silent yet.
     pub fn new(patience: Patience) -> Dispatcher {
         Dispatcher { patience, roster: Roster::default(), timeouts: Timeouts::default() }
     }
@@ -130,13 +134,13 @@ impl Dispatcher {
         Vec::new()
     }
 
-    /// When `Event::Tick` would find something.
+    /// The earliest time at which `Event::Tick` would produce an action.
     pub fn next_check(&self) -> Option<Instant> {
         let silence = self.roster.earliest_heard().map(|heard| heard + self.patience.reclaim_after);
         silence.into_iter().chain(self.timeouts.next()).chain(self.roster.earliest_rested()).min()
     }
 
-    /// Reserves slots for a `Dispatch` that was not dealt here.
+    /// Reserves slots for a `Dispatch` that the caller chose itself.
     pub fn ask(&mut self, session: SessionId, want: u32) {
         self.roster.ask(session, want);
     }
@@ -167,7 +171,7 @@ impl Dispatcher {
     }
 }
 
-/// The kinds that a TaskTracker takes; none named takes all.
+/// Whether a TaskTracker with these kinds accepts `kind`. An empty set accepts all kinds.
 pub fn takes(kinds: &BTreeSet<Kind>, kind: &Kind) -> bool {
     kinds.is_empty() || kinds.contains(kind)
 }
@@ -179,7 +183,7 @@ mod tests {
     fn dispatcher(capacity: u32) -> (Dispatcher, Instant, SessionId, NodeGroup) {
         let patience =
             Patience { reclaim_after: Duration::from_secs(10), terminate_grace: Duration::from_secs(1) };
-        #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+        #[expect(clippy::disallowed_methods, reason = "the test needs only an arbitrary starting time")]
         let now = Instant::now();
         let (mut dispatcher, session) = (Dispatcher::new(patience), SessionId::from_u64(1));
         let node_group = NodeGroup::new("trade").unwrap();
@@ -202,8 +206,8 @@ mod tests {
         intents.into_iter().filter_map(want).collect()
     }
 
-    /// Found by the seeded world (seed 14): a hello and a dispatch in one entry, so that the tables knew of executions
-    /// whose reply was still to come, and they were counted twice for ever.
+    /// With a hello and a dispatch in one entry, the tables contain executions whose reply the leader has not
+    /// seen yet. They must not be counted twice.
     #[test]
     fn what_the_tables_know_already_is_not_counted_again() {
         let (mut dispatcher, now, session, group) = dispatcher(4);
@@ -249,7 +253,7 @@ mod tests {
         }
         dispatcher.step(at(4), Event::Heard { session: late });
         dispatcher.step(at(2), Event::Gone { session: gone });
-        assert_eq!(dispatcher.next_check(), Some(at(10)), "the first one was heard at the beginning");
+        assert_eq!(dispatcher.next_check(), Some(at(10)), "the first session was last seen at the start");
         assert_eq!(dispatcher.step(at(9), Event::Tick), []);
         assert_eq!(dispatcher.step(at(10), Event::Tick), [Intent::Offline { session }]);
         dispatcher.step(at(10), Event::Gone { session });
@@ -259,14 +263,14 @@ mod tests {
         assert_eq!(dispatcher.step(at(23), Event::Tick), [Intent::Offline { session: late }]);
     }
 
-    /// Found by the seeded world: a TaskTracker whose slots were full of what had been reclaimed gave the same runs back
-    /// a thousand times.
+    /// Without the backoff, a TaskTracker whose slots are occupied by reclaimed executions returns the same
+    /// runs a thousand times.
     #[test]
     fn who_gives_pushes_back_rests_before_it_is_given_others() {
         let (mut dispatcher, now, session, group) = dispatcher(2);
         dispatcher.step(now, Event::Returned { session });
         assert_eq!(wants(&mut dispatcher, now, &group, 9), [0; 0]);
-        let later = dispatcher.next_check().expect("it rests for a while");
+        let later = dispatcher.next_check().expect("the session is backing off");
         assert_eq!(later, now + RETURN_REST);
         assert_eq!(dispatcher.step(later, Event::Tick), [Intent::Look { node_group: group.clone() }]);
         assert_eq!(wants(&mut dispatcher, later, &group, 9), [2]);

@@ -1,5 +1,5 @@
-//! What the calendar says about the jobs that need a plan. Pure but for the clock that comes in; run on a thread of its
-//! own, since an expression that hardly ever fires takes milliseconds.
+//! Computes the next scheduled times of cron jobs that need a plan. Pure: the time is an input. The leader
+//! runs it on a separate thread, because an expression that rarely fires takes milliseconds to evaluate.
 
 use std::sync::Arc;
 
@@ -10,12 +10,12 @@ use crate::machine::limits::PLAN_AHEAD_MIN;
 use crate::machine::row::{JobRow, PeriodicRow};
 use crate::planted::{self, Bug};
 
-/// How far ahead instants are planned.
+/// How far ahead occurrences are planned.
 const AHEAD: Millis = Millis::from_secs(10);
-/// Instants that one plan adds beyond those that are late, at most.
+/// The maximum number of future occurrences that one plan adds. Late occurrences do not count.
 const INSTANTS_MAX: usize = 64;
 
-/// A job that needs a plan, as the tables had it.
+/// A job that needs a plan, with its rows at the time they were read.
 #[derive(Clone, Debug)]
 pub struct Unplanned {
     pub id: JobId,
@@ -23,22 +23,23 @@ pub struct Unplanned {
     pub row: Arc<PeriodicRow>,
 }
 
-/// As [`plan`]; a calendar that panics ends the job's plan instead of everybody's planning.
+/// Like [`plan`], but a panic in the calendar ends only this job's schedule instead of stopping all planning.
 pub fn plan_surely(unplanned: &Unplanned, now: Timestamp) -> Option<JobPlan> {
     let planned = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| plan(unplanned, now)));
     planned.unwrap_or_else(|_| {
-        tracing::error!(job = %unplanned.id, "the calendar panicked on this job; it will not fire");
+        tracing::error!(job = %unplanned.id, "cron evaluation panicked; this job will not fire again");
         Some(JobPlan { ended: true, ..empty(unplanned.id, &unplanned.row) })
     })
 }
 
-/// The next instants of one job, or `None` if it is no cron job.
+/// Plans the next occurrences of one job. Returns `None` if it is not a cron job.
 pub fn plan(unplanned: &Unplanned, now: Timestamp) -> Option<JobPlan> {
     let Unplanned { id, job, row } = unplanned;
     let Schedule::Cron(cron) = &job.spec.schedule else { return None };
     let Ok(calendar) = PreparedCron::new(cron) else {
-        // Checked at the door; a release that reads fewer expressions than an older one must not spin on it.
-        tracing::error!(job = %id, expression = cron.expression, "cannot be planned by this release; it will not fire");
+        // The expression was validated on submit. If this release cannot parse it although an older one
+        // could, end the schedule instead of retrying forever.
+        tracing::error!(job = %id, expression = cron.expression, "this release cannot parse the cron expression; the job will not fire again");
         return Some(JobPlan { ended: true, ..empty(*id, row) });
     };
     let calendar = calendar.anchored_at(job.schedule_since);
@@ -80,7 +81,7 @@ fn empty(job: JobId, row: &PeriodicRow) -> JobPlan {
     }
 }
 
-/// The instants that fell due while the job was suspended.
+/// Returns the occurrences that became due while the job was suspended.
 fn all_between(calendar: &PreparedCron, after: Timestamp, until: Timestamp) -> Option<SkippedRange> {
     let count = calendar.count_between(after, until);
     let first = *calendar.next_after(after, 1).first().filter(|_| count > 0)?;
@@ -88,7 +89,8 @@ fn all_between(calendar: &PreparedCron, after: Timestamp, until: Timestamp) -> O
     Some(SkippedRange { first, last, count })
 }
 
-/// The instants that were missed and that the policy drops: all but the last few.
+/// Returns the missed occurrences that the misfire policy drops: all except the most recent ones that it
+/// keeps.
 fn skipped(
     calendar: &PreparedCron,
     after: Timestamp,
@@ -103,7 +105,7 @@ fn skipped(
     let missed = calendar.count_between(after, missed_until);
     let count = missed.checked_sub(kept).filter(|count| *count > 0)?;
     let first = *calendar.next_after(after, 1).first()?;
-    let tail = usize::try_from(kept + 1).expect("a policy keeps at most a thousand");
+    let tail = usize::try_from(kept + 1).expect("a misfire policy keeps at most a thousand occurrences");
     let last = *calendar.last_between(after, missed_until, tail).first()?;
     Some(SkippedRange { first, last, count })
 }
@@ -175,12 +177,13 @@ mod tests {
 
     #[test]
     fn after_an_outage_the_policy_says_how_many_late_ones_are_kept() {
-        // Settled at 1000 s, now 5000 s: with 60 s of patience the instants before 4940 s are missed.
+        // Settled at 1000 s, now 5000 s: with a misfire threshold of 60 s, the occurrences before 4940 s are
+        // missed.
         for (policy, kept) in
             [(MisfirePolicy::Skip, 0), (MisfirePolicy::RunOnceLate, 1), (MisfirePolicy::CatchUp(5), 5)]
         {
             let plan = plan(&unplanned("* * * * * ?", policy, 1000), at(5000)).unwrap();
-            let range = plan.skipped.expect("most are dropped");
+            let range = plan.skipped.expect("most occurrences are dropped");
             assert_eq!((range.first, range.last), (at(1001), at(4939 - kept)), "{policy:?}");
             assert_eq!(range.count, 3939 - kept);
             assert_eq!(plan.instants.first(), Some(&at(4940 - kept)));
@@ -197,7 +200,7 @@ mod tests {
             plan(&unplanned, at(now)).unwrap()
         };
         let at_once = resumed(1000, 5000, 5000);
-        let range = at_once.suspended.expect("an hour of seconds");
+        let range = at_once.suspended.expect("over an hour of occurrences was skipped");
         assert_eq!((range.first, range.last, range.count), (at(1001), at(5000), 4000));
         assert_eq!((at_once.resumed, at_once.skipped), (Some(at(5000)), None));
         assert_eq!(at_once.instants.first(), Some(&at(5001)));

@@ -1,4 +1,5 @@
-//! The TaskTrackers as the leader sees them: attached or not, how busy, when last heard.
+//! The leader's view of the TaskTrackers: whether each is connected, how many slots it has free, and when it
+//! last sent a message.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -6,10 +7,11 @@ use std::time::{Duration, Instant};
 use crate::domain::{Kind, NodeGroup, SessionId};
 use crate::planted::{self, Bug};
 
-/// What a hello said.
+/// The connection details from a TaskTracker's hello message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attached {
-    /// Which stream of the session this is; a broken older one must not detach it.
+    /// Identifies the session's current stream, so that the failure of an older stream does not detach the
+    /// session.
     pub stream: u64,
     pub node_group: NodeGroup,
     pub kinds: BTreeSet<Kind>,
@@ -22,23 +24,24 @@ pub(super) struct Tracker {
     pub(super) node_group: NodeGroup,
     attached: Option<Attached>,
     accepting: bool,
-    /// It gave pushes back and gets none until then.
+    /// The session returned pushes and gets no new ones until this time.
     rests_until: Option<Instant>,
-    /// What the tables said that it executes.
+    /// The number of executions according to the tables.
     executing: usize,
-    /// How many the tables let it have at a time; what its hello said until they were asked.
+    /// The concurrency according to the tables. Until they are consulted, it is the value from the hello
+    /// message.
     slots: u32,
-    /// Executions whose end is proposed.
+    /// The number of executions whose end has been proposed.
     freeing: usize,
-    /// Slots that proposals in flight have asked for.
+    /// The slots reserved by proposals in flight.
     asked: u32,
-    /// A running number: the smaller, the longer ago it got work.
+    /// A sequence number of the last dispatch, for least-recently-used selection.
     pub(super) last_used: u64,
     heard: Instant,
 }
 
 impl Tracker {
-    /// How many more executions it may be given.
+    /// The number of free slots.
     pub(super) fn free(&self) -> u32 {
         let takes_work = self.accepting && self.rests_until.is_none();
         if !takes_work || self.attached.is_none() {
@@ -58,9 +61,9 @@ impl Tracker {
 pub struct Roster {
     trackers: BTreeMap<SessionId, Tracker>,
     groups: BTreeMap<NodeGroup, BTreeSet<SessionId>>,
-    /// When each session was last heard, the longest silence first.
+    /// When each session last sent a message, the longest silence first.
     heard: BTreeSet<(Instant, SessionId)>,
-    /// Until when sessions rest.
+    /// When the backoff of each session ends.
     resting: BTreeSet<(Instant, SessionId)>,
     uses: u64,
 }
@@ -70,22 +73,23 @@ impl Roster {
         self.trackers.get(&session).is_some_and(|tracker| tracker.attached.is_some())
     }
 
-    /// How long ago the session was last heard; a new leader counts from its own beginning.
+    /// The time since the session's last message. A new leader counts from the time it took over.
     pub fn silence(&self, now: Instant, session: SessionId) -> Option<Duration> {
         self.trackers.get(&session).map(|tracker| now.saturating_duration_since(tracker.heard))
     }
 
-    /// Slots that the group's TaskTrackers have free.
+    /// The total free slots of the group's TaskTrackers.
     pub fn free(&self, group: &NodeGroup) -> u64 {
         self.of_group(group).map(|(_, tracker)| u64::from(tracker.free())).sum()
     }
 
-    /// Slots of the group that proposals in flight have asked for.
+    /// The slots of the group that are reserved by proposals in flight.
     pub fn asked(&self, group: &NodeGroup) -> u32 {
         self.of_group(group).map(|(_, tracker)| tracker.asked).sum()
     }
 
-    /// Who of the group may be given more, how much and of which kinds; first who was given work longest ago.
+    /// Returns the group's TaskTrackers that have free slots, with the number of slots and the accepted
+    /// kinds, least recently used first.
     pub fn free_trackers(&self, group: &NodeGroup) -> Vec<(SessionId, u32, &BTreeSet<Kind>)> {
         let free =
             |(session, tracker): (SessionId, &'_ Tracker)| (tracker.last_used, session, tracker.free());
@@ -106,7 +110,7 @@ impl Roster {
             .map(|(session, _)| session)
     }
 
-    /// Slots of the session that proposals in flight have asked for.
+    /// The slots of the session that are reserved by proposals in flight.
     pub fn asked_of(&self, session: SessionId) -> u32 {
         self.trackers.get(&session).map_or(0, |tracker| tracker.asked)
     }
@@ -213,7 +217,7 @@ impl Roster {
         }
     }
 
-    /// It is given no work until then; with `None` again at once.
+    /// Withholds new runs from the session until the given time. `None` ends the backoff.
     pub(super) fn rest(&mut self, session: SessionId, until: Option<Instant>) {
         let Some(tracker) = self.trackers.get_mut(&session) else { return };
         if let Some(old) = std::mem::replace(&mut tracker.rests_until, until) {
@@ -222,7 +226,7 @@ impl Roster {
         self.resting.extend(until.map(|until| (until, session)));
     }
 
-    /// The groups of those whose rest is over.
+    /// Ends the backoffs that have expired and returns the node groups of those sessions.
     pub(super) fn rested(&mut self, now: Instant) -> BTreeSet<NodeGroup> {
         let mut groups = BTreeSet::new();
         while let Some((_, session)) = self.resting.first().copied().filter(|(until, _)| *until <= now) {
@@ -236,7 +240,7 @@ impl Roster {
         self.resting.first().map(|(until, _)| *until)
     }
 
-    /// A `Dispatch` that asked for `asked` slots started `got` executions.
+    /// Records that a `Dispatch` that reserved `reserved` slots started `started` executions.
     pub(super) fn started(&mut self, session: SessionId, asked: u32, got: usize) {
         if let Some(tracker) = self.trackers.get_mut(&session) {
             tracker.asked = tracker.asked.saturating_sub(asked);
@@ -256,7 +260,7 @@ impl Roster {
         }
     }
 
-    /// Gives every session a new grace.
+    /// Restarts the silence timer of every session.
     pub(super) fn thawed(&mut self, now: Instant) {
         self.trackers.values_mut().for_each(|tracker| tracker.heard = now);
         self.heard = self.trackers.keys().map(|session| (now, *session)).collect();
@@ -277,7 +281,7 @@ impl Roster {
         }
     }
 
-    /// The sessions that were not heard for at least `limit`.
+    /// Returns the sessions that have sent nothing for at least `limit`.
     pub(super) fn silent_since(&self, now: Instant, limit: Duration) -> Vec<SessionId> {
         if planted::is(Bug::BrokenStreamIsDeath) {
             let broken = |tracker: &Tracker| tracker.accepting && tracker.attached.is_none();

@@ -1,5 +1,5 @@
-//! Run timeouts, seen from the leader. The TaskTracker enforces them; the leader only looks after those that do not
-//! come back: it asks once more, and later takes the execution back.
+//! The leader's backstop for run timeouts. The TaskTracker enforces the timeout. If it still reports no
+//! result, the leader asks it to stop the execution, and later reclaims the execution.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use crate::domain::{ExecutionId, RunId, SessionId};
 use crate::machine::reply::Push;
 use crate::planted::{self, Bug};
 
-/// An execution that should have ended.
+/// The action to take for an execution that should have finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overdue {
     Terminate { session: SessionId, execution: ExecutionId, run: RunId },
@@ -31,7 +31,8 @@ pub struct Timeouts {
 }
 
 impl Timeouts {
-    /// Watches those of the pushes that have a run timeout. The TaskTracker gets a grace before the leader looks.
+    /// Starts timers for the pushes that have a run timeout. The TaskTracker gets a grace period before the
+    /// leader intervenes.
     pub fn watch(&mut self, now: Instant, grace: Duration, session: SessionId, pushes: &[Push]) {
         for push in pushes {
             let Some(timeout) = push.spec.run_timeout else { continue };
@@ -53,7 +54,8 @@ impl Timeouts {
         self.by_time.first().map(|(at, _)| *at)
     }
 
-    /// What is overdue now: first to be asked, after another two graces to be taken back.
+    /// Returns the executions that are overdue now. Each is first terminated, and reclaimed after two more
+    /// grace periods.
     pub fn overdue(&mut self, now: Instant) -> Vec<Overdue> {
         let mut overdue = Vec::new();
         while let Some((at, execution)) = self.by_time.first().copied().filter(|(at, _)| *at <= now) {
