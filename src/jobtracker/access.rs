@@ -1,7 +1,9 @@
-//! Who calls: whoever shows a token that the log knows, or the secret in the data directory of a member.
+//! Authenticates callers by an API token from the replicated state, or by the admin secret in a member's data
+//! directory.
 //!
-//! That one is how it begins, and how it goes on when every token is lost: who can read the data directory owns the node anyway.
-//! Not here: which call needs which right (`rpc::rights`).
+//! The admin secret bootstraps a cluster and restores access if every token is lost. It grants nothing new,
+//! because a user who can read the data directory already controls the node. `rpc::rights` defines which
+//! right each call needs.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -23,34 +25,35 @@ use crate::machine::Command;
 use crate::machine::guard::Guard;
 use crate::machine::token::{SecretHash, SetToken};
 
-/// The file of the node's own secret, in its data directory.
+/// The file in the data directory that holds the node's admin secret.
 pub const OWN_SECRET_FILE: &str = "admin-token";
-/// The id of that secret, which no other token has: drawn ones are longer.
+/// The token id of the admin secret. It cannot collide with generated ids, which are longer.
 pub(super) const OWN: &str = "local";
-/// That a token was used is told once in this time.
+/// The use of a token is recorded at most once per this interval.
 const USES_TOLD_EVERY: Millis = Millis::from_secs(3600);
 
-/// Somebody who calls.
+/// The identity and permissions of the sender of a request.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// As the audit calls him.
+    /// The caller's identity in the audit log.
     pub who: Who,
     pub name: String,
     pub role: Role,
     pub scope: Scope,
     /// `None` if the caller's access cannot end while this node runs.
     pub validity: Option<Validity>,
-    /// What he showed, for calls that another JobTracker answers.
+    /// The token that the caller presented, retained for requests that are forwarded to another JobTracker.
     shown: Option<Arc<str>>,
 }
 
 impl Caller {
-    /// Where nobody is asked who he is.
+    /// Returns the caller to use when authentication is disabled.
     pub fn anybody() -> Caller {
         Caller::unasked(None)
     }
 
-    /// The same with what he shows all the same: the leader may ask already.
+    /// Like `anonymous`, but retains the presented token, because the leader may already require
+    /// authentication.
     pub fn unasked(shown: Option<&str>) -> Caller {
         Caller {
             who: Who::Anybody,
@@ -66,7 +69,7 @@ impl Caller {
         self.role.has(right)
     }
 
-    /// What another JobTracker is shown on his behalf.
+    /// Returns the `authorization` value for forwarding the caller's request to another JobTracker.
     pub fn bearer(&self) -> Option<AsciiMetadataValue> {
         let mut bearer: AsciiMetadataValue = format!("Bearer {}", self.shown.as_deref()?).parse().ok()?;
         bearer.set_sensitive(true);
@@ -74,23 +77,23 @@ impl Caller {
     }
 }
 
-/// Why somebody is a stranger.
+/// The reason why authentication failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stranger {
     #[error("a token is missing; send the header `authorization: Bearer TOKEN`")]
     Silent,
-    #[error("this is no token; it begins with rft_")]
+    #[error("invalid token; a token starts with rft_")]
     NoToken,
-    #[error("token {0} is not known; it was revoked, or belongs to another cluster")]
+    #[error("unknown token {0}; it was revoked or belongs to another cluster")]
     Unknown(TokenId),
     #[error("token {0} has expired")]
     Expired(TokenId),
 }
 
-/// What a node needs to know who calls.
+/// A node's authentication state.
 #[derive(Debug, Default)]
 pub(super) struct Callers {
-    /// None where nobody is asked.
+    /// This node's admin secret, or `None` if authentication is disabled.
     own: Option<TokenText>,
     uses_told: Mutex<BTreeMap<TokenId, Timestamp>>,
     pub(super) used: UsedCredentials,
@@ -102,12 +105,13 @@ impl Callers {
         Callers::default()
     }
 
-    /// Leaves a new secret beside the data, for its owner alone.
+    /// Enables authentication and writes a new admin secret to the data directory, readable only by the
+    /// file's owner.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if the file cannot be written.
     pub(super) fn closed(data_dir: &Path) -> io::Result<Callers> {
-        let own = TokenText::named(TokenId::new(OWN).expect("it is short"));
+        let own = TokenText::named(TokenId::new(OWN).expect("the admin token id is valid"));
         let path = data_dir.join(OWN_SECRET_FILE);
         let beside = path.with_extension("new");
         let _absent = std::fs::remove_file(&beside);
@@ -131,7 +135,7 @@ pub(super) fn start(tracker: &JobTracker) {
 }
 
 impl JobTracker {
-    /// Whether callers are asked who they are.
+    /// Returns whether callers must present a token.
     pub fn asks_who(&self) -> bool {
         self.callers().own.is_some()
     }
@@ -157,10 +161,10 @@ impl JobTracker {
         Some(Guard { scope: caller.scope.clone(), script_kinds }).filter(|guard| *guard != Guard::default())
     }
 
-    /// Who shows this.
+    /// Returns the caller that the presented token identifies.
     ///
     /// # Errors
-    /// If nobody does that is known here.
+    /// Fails if the token is malformed, expired or unknown to this node.
     pub fn caller(&self, shown: &str) -> Result<Caller, Stranger> {
         let token = TokenText::parse(shown).ok_or(Stranger::NoToken)?;
         let unknown = || Stranger::Unknown(token.id.clone());
@@ -195,7 +199,8 @@ impl JobTracker {
         })
     }
 
-    /// Without keeping the caller waiting. Told again an hour later, if it did not get through.
+    /// Records the token's use in the background. If the command fails, a use at least an hour later tries
+    /// again.
     fn tell_use(&self, id: &TokenId, now: Timestamp) {
         let mut told = self.callers().uses_told.lock();
         told.retain(|_, at| now.since(*at) < USES_TOLD_EVERY);
@@ -206,7 +211,7 @@ impl JobTracker {
         tokio::spawn(async move {
             let told = tracker.command(lane_of(&command), command, USES_TOLD_EVERY.into()).await;
             if let Err(error) = told {
-                tracing::debug!(%error, "the use of a token was not noted");
+                tracing::debug!(%error, "failed to record the use of a token");
             }
         });
     }

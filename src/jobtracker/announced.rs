@@ -1,5 +1,7 @@
-//! Calls that another JobTracker passes on, and from where they come. It says so on the peer port, where nobody but JobTrackers
-//! speaks; the call itself comes to the client port and shows the ticket that was named there.
+//! Tracks the client addresses of requests that another JobTracker forwards.
+//!
+//! The forwarding JobTracker announces a ticket and the client's address on the peer port, which only
+//! JobTrackers use. The request then arrives on the client port and presents that ticket.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,12 +10,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The call follows at once.
+/// How long a ticket is valid. The request follows its announcement immediately.
 const KEPT_FOR: Duration = Duration::from_secs(10);
-/// More are not under way at a time; the oldest goes.
+/// More than the expected number of requests in flight. At the limit, the oldest ticket is evicted.
 const TICKETS_MAX: usize = 1_000;
 
-/// What was announced and has not come yet.
+/// The announced tickets whose requests have not arrived yet.
 #[derive(Debug, Default)]
 pub struct Announced(Mutex<BTreeMap<u64, (Instant, IpAddr)>>);
 
@@ -33,7 +35,7 @@ impl Announced {
         tickets.insert(ticket, (now, from));
     }
 
-    /// From where the call comes that shows this ticket; each is good for one.
+    /// Returns the client address that was announced for `ticket`. Each ticket can be used once.
     pub fn take(&self, ticket: u64) -> Option<IpAddr> {
         self.take_at(Instant::now(), ticket)
     }

@@ -1,7 +1,7 @@
-//! In whose name something is done. It goes with the task that does it, from the layer in front of all edges to the command, so
-//! that no handler on the way can forget or change it.
+//! Carries the caller's identity in a task-local variable, from the middleware in front of all APIs to the
+//! command. No handler in between can drop or change it.
 //!
-//! What a JobTracker does by itself is done in nobody's name. Not here: how one finds out who calls (`rpc::access`).
+//! Work that a JobTracker starts by itself has no caller. `rpc::access` determines who the caller is.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,19 +15,19 @@ use crate::machine::audit::{Note, NoteOf};
 use crate::machine::guard::Guard;
 use crate::machine::{Command, Machine, level};
 
-/// How long an act that is done waits for its place in the audit.
+/// How long a completed operation waits for its audit record to commit.
 const NOTED_WITHIN: Duration = Duration::from_secs(5);
 
 tokio::task_local! {
     static ASKING: Asking;
 }
 
-/// Whoever asked for what this task does.
+/// The caller on whose behalf the current task runs.
 #[derive(Clone, Debug)]
 pub struct Asking {
     pub who: Who,
     pub from: Option<IpAddr>,
-    /// Another JobTracker passes his call on.
+    /// Whether another JobTracker forwarded the request.
     pub is_relayed: bool,
     /// The jobs that the caller may touch; `None` for all.
     pub guard: Option<Arc<Guard>>,
@@ -36,12 +36,12 @@ pub struct Asking {
 }
 
 impl Asking {
-    /// Does something in his name.
+    /// Runs a future on behalf of this caller.
     pub async fn during<Done: Future>(self, done: Done) -> Done::Output {
         ASKING.scope(self, done).await
     }
 
-    /// Who asked for what this task does.
+    /// Returns the caller of the current task, if it has one.
     pub fn now() -> Option<Asking> {
         ASKING.try_with(Asking::clone).ok()
     }
@@ -65,7 +65,7 @@ impl Asking {
     }
 }
 
-/// The same act for another task, in the same name.
+/// Wraps a future so that it retains the current caller when it runs in another task.
 pub fn in_the_same_name<Act: Future>(act: Act) -> impl Future<Output = Act::Output> {
     let asking = Asking::now();
     async move {
@@ -76,20 +76,21 @@ pub fn in_the_same_name<Act: Future>(act: Act) -> impl Future<Output = Act::Outp
     }
 }
 
-/// Who wants this command, if the audit asks for that.
+/// Returns the caller to record for `command`, if the command is audited.
 pub(super) fn actor_of(command: &Command) -> Option<Actor> {
     if command.is_auditable() { Asking::now().map(Asking::actor) } else { None }
 }
 
 impl JobTracker {
-    /// Writes into the audit what was just done outside of the tables; `node` is empty for all of them.
+    /// Writes an audit record for an operation that did not change the replicated tables. An empty `node`
+    /// means all nodes.
     pub async fn note(&self, what: NoteOf, node: impl Into<String>, detail: impl Into<String>) {
         if Asking::now().is_none() || self.look(Machine::feature_level) < level::AUDIT {
             return;
         }
         let note = Command::Note(Note { what, node: node.into(), detail: detail.into() });
         if let Err(error) = self.command(note.lane(), note, NOTED_WITHIN).await {
-            tracing::error!(what = what.words(), %error, "the audit misses an act");
+            tracing::error!(what = what.words(), %error, "failed to write an audit record");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Looks how full the disk is, whatever else is looked at and how often: submits are refused before the log finds no room.
+//! Polls the free disk space independently of the alarm settings, so that submissions are rejected before the
+//! log runs out of space.
 //!
 //! The leader also polls the other voters. One full follower only raises an alarm, but when no majority has space left, the next
 //! full disk would stop the cluster, so submits are rejected then too.
@@ -9,7 +10,7 @@ use futures_util::future::join_all;
 
 use super::JobTracker;
 
-/// A disk fills by less than a tenth in this time.
+/// A disk fills by less than 10% in this interval.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
@@ -26,7 +27,7 @@ pub(super) async fn watch(tracker: JobTracker) {
             Ok(_) => told = false,
             Err(_) if told => {}
             Err(error) => {
-                tracing::warn!(%error, "the disk does not tell how full it is");
+                tracing::warn!(%error, "failed to read free disk space");
                 told = true;
             }
         }

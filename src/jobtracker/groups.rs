@@ -1,4 +1,4 @@
-//! The node groups as they are now: for the monitor's calls and for Prometheus.
+//! Reads the current status of the node groups, for the monitoring API and for Prometheus.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -8,21 +8,22 @@ use crate::machine::row::{GroupRow, Row};
 use crate::machine::stats::{GroupStats, MINUTE, minute_of};
 use crate::machine::{BaseError, Depth, Heads, Key, Rows};
 
-/// One node group.
+/// The current status of one node group.
 #[derive(Clone, Debug, Default)]
 pub struct GroupNow {
-    /// Since the cluster began.
+    /// The totals since the cluster was created.
     pub counts: GroupRow,
     pub depth: Depth,
-    /// What was told of the minute that ended last; nothing, if nothing was.
+    /// The statistics of the last completed minute, or the defaults if none were recorded.
     pub last: GroupStats,
 }
 
-/// Every group that ever had a job, with what the indexes knew of the queues when these rows were taken. Takes as long as there
-/// are groups and TaskTrackers, however long the queues.
+/// Returns the status of every group that ever had a job. `heads` must have been read from the indexes
+/// together with `rows`. The cost grows with the number of groups and TaskTrackers, not with the length of
+/// the queues.
 ///
 /// # Errors
-/// If the disk fails.
+/// Fails if the disk cannot be read.
 pub fn groups_now(rows: &Rows<'_>, heads: Heads) -> Result<BTreeMap<NodeGroup, GroupNow>, BaseError> {
     let mut depths = rows.depths_of(heads)?;
     let mut groups = BTreeMap::new();
@@ -33,7 +34,8 @@ pub fn groups_now(rows: &Rows<'_>, heads: Heads) -> Result<BTreeMap<NodeGroup, G
         groups.insert(name, GroupNow { counts: *counts, depth, last: GroupStats::default() });
     }
     let this = minute_of(rows.meta().now);
-    // The row of the minute that has ended is made when the next one begins; until then the one before is the last.
+    // A minute's row is written only after the next minute begins. Until then, the minute before it is the
+    // latest.
     for minute in [this - MINUTE - MINUTE, this - MINUTE] {
         let (from, to) = (&Key::first_stats(minute)[0], &Key::first_stats(minute + MINUTE)[0]);
         for row in rows.scan(Bound::Included(from), to) {

@@ -1,6 +1,6 @@
-//! What TaskTrackers say of themselves for people: their release, host and process.
+//! Holds the version, host and process id that each connected TaskTracker reports, for display only.
 //!
-//! In memory only, and nothing depends on it: like [`super::progress`] it goes with the stream that brought it.
+//! Like [`super::progress`], the data is only in memory and is dropped when the stream that reported it ends.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,30 +9,31 @@ use parking_lot::Mutex;
 
 use crate::domain::{Identity, NodeGroup};
 
+/// The process details that a TaskTracker reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct About {
     pub version: String,
     pub host: String,
-    /// 0 if it does not say.
+    /// 0 if the TaskTracker did not report it.
     pub pid: u32,
 }
 
-/// A TaskTracker, and the number of its stream.
+/// Identifies a TaskTracker and one of its streams.
 type Key = (NodeGroup, Identity, u64);
 
-/// What all streams that are here have brought.
+/// The details reported on all streams that are open on this node.
 #[derive(Debug, Default)]
 pub struct Introductions(Mutex<BTreeMap<Key, About>>);
 
 impl Introductions {
-    /// As the newest stream said.
+    /// Returns the details from the TaskTracker's newest stream.
     pub fn of(&self, node_group: &NodeGroup, identity: &Identity) -> Option<About> {
         let key = |stream| (node_group.clone(), identity.clone(), stream);
         self.0.lock().range(key(0)..=key(u64::MAX)).next_back().map(|(_, about)| about.clone())
     }
 }
 
-/// What one stream said, until this is dropped.
+/// Keeps one stream's details registered until it is dropped.
 #[derive(Debug)]
 pub struct Introduced(Arc<Introductions>, Key);
 

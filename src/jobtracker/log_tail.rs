@@ -1,4 +1,5 @@
-//! What this node has applied, entry by entry: from its log as far back as that goes, then as it happens.
+//! Streams the entries that this node has applied: first those that are still in its log, then new ones as
+//! they are applied.
 
 use std::collections::VecDeque;
 
@@ -8,7 +9,7 @@ use tokio::sync::broadcast::error::RecvError;
 use crate::machine::BaseError;
 use crate::store::{AppliedEntry, LogError, LogStore, State};
 
-/// Why there is no next entry.
+/// The reason why the next entry cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum LogTailError {
     #[error(transparent)]
@@ -19,16 +20,17 @@ pub enum LogTailError {
     Stopping,
 }
 
-/// A reader of applied entries. Indexes only grow; what is left out was purged, or came with a snapshot.
+/// A reader of applied entries. Indexes always increase. A gap means that entries were purged or arrived in a
+/// snapshot.
 #[derive(Debug)]
 pub struct LogTail {
     log: LogStore,
-    /// The first entry that was not given yet.
+    /// The index of the next entry to return.
     next: u64,
-    /// Before this one all are to be taken from the log.
+    /// Entries before this index must be read from the log.
     kept_until: u64,
     ready: VecDeque<AppliedEntry>,
-    /// Heard before those that are still to be taken from the log.
+    /// A broadcast entry that is held back until the entries before it have been read from the log.
     ahead: Option<AppliedEntry>,
     news: Option<broadcast::Receiver<AppliedEntry>>,
 }
@@ -40,17 +42,17 @@ impl LogTail {
         from: u64,
         follow: bool,
     ) -> Result<LogTail, LogTailError> {
-        // Before it is asked how far the state is, so that nothing falls between the two.
+        // Subscribe before reading the applied index, so that no entry is missed in between.
         let news = follow.then(|| state.watch_entries());
         let (applied, _) = state.position()?;
         let kept_until = applied.map_or(0, |applied| applied.index + 1);
         Ok(LogTail { log, next: from, kept_until, ready: VecDeque::new(), ahead: None, news })
     }
 
-    /// The next entry; `None` after the last one, of a reader that does not follow.
+    /// Returns the next entry. A reader that does not follow returns `None` after the last one.
     ///
     /// # Errors
-    /// If the disk fails, or the node stops.
+    /// Fails on a disk error or when the node stops.
     pub async fn next(&mut self) -> Result<Option<AppliedEntry>, LogTailError> {
         loop {
             if let Some(entry) = self.ready.pop_front() {
@@ -68,14 +70,14 @@ impl LogTail {
             let Some(news) = &mut self.news else { return Ok(None) };
             match news.recv().await {
                 Ok(entry) => self.take(entry),
-                // What was missed is in the log.
+                // The missed entries are read from the log.
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return Err(LogTailError::Stopping),
             }
         }
     }
 
-    /// What comes after a gap waits until the log was asked for what is between.
+    /// Holds a broadcast entry back until any gap before it has been filled from the log.
     fn take(&mut self, entry: AppliedEntry) {
         let index = entry.log_id.index;
         if index >= self.next {

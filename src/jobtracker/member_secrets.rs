@@ -70,7 +70,7 @@ pub(super) async fn keep_current(tracker: JobTracker) {
     let _: Option<()> = tracker.stopping().run_until_cancelled(forever).await;
 }
 
-/// A member that does not respond keeps its last known hash.
+/// Fetches the hashes from all other members. A member that does not respond keeps its last known hash.
 async fn fetch(tracker: &JobTracker, secrets: &MemberSecrets) {
     let (began, metrics) = (Instant::now(), tracker.raft().metrics());
     let others = metrics.voters.iter().chain(&metrics.learners).filter(|member| member.id != metrics.id);

@@ -1,8 +1,8 @@
-//! What Prometheus sees of a JobTracker. Names are pinned by a test; values of the whole cluster (queues, groups) come
-//! from the leader only, so that sums over nodes are right.
+//! The Prometheus metrics of a JobTracker. A test pins their names. Only the leader reports cluster-wide
+//! values (queues, node groups), so sums over all nodes are correct.
 //!
-//! Nearly all of it is read from what the node knows anyway, so a scrape fills a recorder of its own and prints it. The
-//! number of time series is bounded: of many node groups some have names, the others are `other` together.
+//! Nearly all values come from state that the node already has, so each scrape fills its own recorder and
+//! renders it. Cardinality is bounded: node groups beyond a limit are aggregated as `other`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,18 +18,18 @@ use crate::machine::stats::Histogram;
 use crate::machine::{Busy, Machine, Rows};
 use crate::raft::Role;
 
-/// Node groups that are told by name.
+/// The maximum number of node groups that get their own label value.
 const GROUPS_MAX: usize = 256;
-/// The name that the groups beyond share.
+/// The label value for all remaining groups.
 const OTHER: &str = "other";
 
-/// A metric: `docs/reference/metrics.md` shows what is here.
+/// The description of a metric, from which `docs/reference/metrics.md` is generated.
 #[derive(Clone, Copy, Debug)]
 pub struct Metric {
     pub name: &'static str,
     /// `counter`, `gauge` or `histogram`.
     pub sort: &'static str,
-    /// With commas between; empty means none.
+    /// The comma-separated label names, or empty if there are none.
     pub labels: &'static str,
     pub meaning: &'static str,
 }
@@ -42,152 +42,177 @@ const fn c(name: &'static str, labels: &'static str, meaning: &'static str) -> M
     Metric { name, sort: "counter", labels, meaning }
 }
 
-/// All that a JobTracker tells under its own name; beside them are the usual `process_*` ones.
+/// All `raftsman_*` metrics of a JobTracker. It also exports the standard `process_*` metrics.
 pub const METRICS: &[Metric] = &[
-    g("raftsman_build_info", "version", "Always 1; the label tells the version."),
+    g("raftsman_build_info", "version", "Always 1. The `version` label holds the Raftsman version."),
     g(
         "raftsman_node_info",
         "peer, name",
-        "Always 1; the labels tell this JobTracker's id, by which others name it in `peer`, and its name.",
+        "Always 1. The `peer` label holds this JobTracker's id, as used in the `peer` label of \
+         other metrics, and `name` holds its name.",
     ),
-    g("raftsman_uptime_seconds", "", "How long the node runs."),
-    g("raftsman_runtime_tasks", "", "Tasks of the runtime that are not over."),
-    g("raftsman_raft_is_leader", "", "Whether this node leads."),
-    g("raftsman_raft_term", "", "The highest term seen."),
-    g("raftsman_raft_last_log_index", "", "The last entry of the log."),
-    g("raftsman_raft_commit_index", "", "The last committed entry."),
-    g("raftsman_raft_applied_index", "", "The last applied entry."),
-    g("raftsman_raft_snapshot_index", "", "The last entry of the newest snapshot."),
-    g("raftsman_raft_replication_lag", "peer", "Entries that a member is behind this leader."),
-    g("raftsman_clock_skew_seconds", "peer", "How far a voter's clock is from the majority's."),
+    g("raftsman_uptime_seconds", "", "Seconds since this JobTracker started."),
+    g("raftsman_runtime_tasks", "", "Number of live tasks in the async runtime."),
+    g("raftsman_raft_is_leader", "", "1 if this JobTracker is the leader, otherwise 0."),
+    g("raftsman_raft_term", "", "The highest Raft term that this JobTracker has seen."),
+    g("raftsman_raft_last_log_index", "", "Index of the last entry in this JobTracker's Raft log."),
+    g("raftsman_raft_commit_index", "", "Index of the last Raft log entry known to be committed."),
+    g("raftsman_raft_applied_index", "", "Index of the last Raft log entry applied on this JobTracker."),
+    g("raftsman_raft_snapshot_index", "", "Index of the last Raft log entry included in the newest snapshot."),
+    g("raftsman_raft_replication_lag", "peer", "Number of log entries by which a member lags behind the leader. Reported by the leader only."),
+    g("raftsman_clock_skew_seconds", "peer", "Offset of a voter's clock from the majority's clock, in seconds. Can be negative."),
     g(
         "raftsman_time_stands_seconds",
         "",
-        "How far cluster time is ahead of the clocks: it stands still for so long. 0 but for a wrong majority.",
+        "Seconds by which cluster time is ahead of the clocks, and therefore how long it stays \
+         paused. 0 unless a majority of the clocks was at least 5 seconds ahead.",
     ),
     g(
         "raftsman_alarm_raised",
         "rule",
-        "Alarms that are raised: of the cluster on the leader, of its own on each node.",
+        "Number of raised alarms per rule. Every JobTracker reports its local alarms, and the \
+         leader also reports the cluster-wide ones.",
     ),
-    c("raftsman_alarm_notifications_total", "target, outcome", "What this node told its targets."),
-    g("raftsman_client_connections", "", "Connections of clients and TaskTrackers."),
-    g("raftsman_peer_connections", "", "Connections of other JobTrackers to this one."),
+    c("raftsman_alarm_notifications_total", "target, outcome", "Alarm notifications from this JobTracker since it started. `outcome` is `sent` for \
+     delivered notifications or `failed` for failed attempts."),
+    g("raftsman_client_connections", "", "Number of open connections from clients and TaskTrackers."),
+    g("raftsman_peer_connections", "", "Number of open connections from other JobTrackers to this one."),
     c(
         "raftsman_connections_gave_way_total",
         "port",
-        "Idle connections that were closed since others came and all places were taken: client, peer.",
+        "Idle connections evicted to admit new ones at the connection limit. `port` is \
+         `client` or `peer`.",
     ),
     g(
         "raftsman_certificate_days",
         "",
-        "Days until the first of the certificates that this node serves expires, if it uses TLS.",
+        "Days until the earliest expiry of the certificates that this JobTracker serves. \
+         Absent without TLS.",
     ),
     g(
         "raftsman_certificate_error",
         "port",
-        "1 while the TLS files of a port (client, peer) cannot be loaded or peers would reject them. The log has the reason.",
+        "1 while the TLS files of a port (`client` or `peer`) cannot be loaded or peers would \
+         reject them, otherwise 0. The log has the reason.",
     ),
     c(
         "raftsman_calls_total",
         "method, over, code",
-        "Calls of the API, over grpc or http, by gRPC's codes; a stream by how it began.",
+        "API calls by method, transport (`over` is `grpc` or `http`) and gRPC status code. A \
+         stream is counted with the status at its start.",
     ),
     Metric {
         name: "raftsman_call_seconds",
         sort: "histogram",
         labels: "method, over",
-        meaning: "How long it took until the answer began. Some calls wait for news.",
+        meaning: "Seconds from receiving an API call to the start of its response. Includes the wait \
+         time of long polls.",
     },
     c(
         "raftsman_refused_total",
         "reason",
-        "Who was turned away at a port: plain_text, handshake, unauthenticated, permission, login.",
+        "Connections and requests rejected at either port. `reason` is `plain_text`, \
+         `handshake`, `unauthenticated`, `permission` or `login`.",
     ),
     g(
         "raftsman_disk_damage_found",
         "",
-        "1 if this process found damaged files when it started, even if they are repaired.",
+        "1 if this process found damaged files at startup, even if they have been repaired \
+         since, otherwise 0.",
     ),
     g(
         "raftsman_disk_repair_pending",
         "",
-        "1 while this node counts in no quorum because it is waiting for a repair.",
+        "1 while this JobTracker is waiting for a repair and does not count towards any \
+         quorum, otherwise 0.",
     ),
     g(
         "raftsman_disk_low",
         "",
-        "Whether this JobTracker has less free disk space than `limits.disk_free_min_percent`.",
+        "1 if this JobTracker has less free disk space than `limits.disk_free_min_percent`, \
+         otherwise 0.",
     ),
-    g("raftsman_disk_free_bytes", "", "What is free where the data is."),
-    g("raftsman_disk_size_bytes", "", "How large that file system is."),
+    g("raftsman_disk_free_bytes", "", "Free bytes on the file system of the data directory."),
+    g("raftsman_disk_size_bytes", "", "Total size of the file system of the data directory, in bytes."),
     g(
         "raftsman_machine_memory_bytes",
         "",
-        "The machine's memory, or what the process's container or service may take.",
+        "The host's memory in bytes, or the memory limit of the process's container or service \
+         if that is lower.",
     ),
-    g("raftsman_rocksdb_memtable_bytes", "", "RocksDB's memtables, of log and state."),
-    g("raftsman_rocksdb_block_cache_bytes", "", "RocksDB's block caches."),
-    g("raftsman_rocksdb_sst_bytes", "", "RocksDB's files."),
-    g("raftsman_rocksdb_pending_compaction_bytes", "", "What RocksDB has still to compact."),
-    c("raftsman_log_syncs_total", "", "Fsyncs of the log since the process started; so the next two."),
-    c("raftsman_log_appended_bytes_total", "", "Bytes appended to the log."),
-    c("raftsman_state_rows_written_total", "", "Rows written to the state's database, deletions included."),
+    g("raftsman_rocksdb_memtable_bytes", "", "Bytes in the RocksDB memtables of the Raft log and the state."),
+    g("raftsman_rocksdb_block_cache_bytes", "", "Bytes in the RocksDB block caches of the Raft log and the state."),
+    g("raftsman_rocksdb_sst_bytes", "", "Total size of the RocksDB SST files of the Raft log and the state, in bytes."),
+    g("raftsman_rocksdb_pending_compaction_bytes", "", "Estimated bytes that RocksDB still has to compact."),
+    c("raftsman_log_syncs_total", "", "Fsync calls on the Raft log since this process started."),
+    c("raftsman_log_appended_bytes_total", "", "Bytes appended to the Raft log since this process started."),
+    c("raftsman_state_rows_written_total", "", "Rows written to the state database since this process started, including deletions."),
     g(
         "raftsman_lane_bytes",
         "lane",
-        "Bytes of commands that wait for an entry, on the leader; so all below.",
+        "Bytes in each admission queue. `lane` is `drain` (completions), `request` or `log`. \
+         Reported by the leader only.",
     ),
-    g("raftsman_tasktrackers", "state", "TaskTrackers that are known."),
-    g("raftsman_queue_jobs", "node_group, state", "Runs by queue: waiting, ready, executing."),
+    g("raftsman_tasktrackers", "state", "Number of known TaskTrackers. `state` is `online` or `offline`. Reported by the leader only."),
+    g("raftsman_queue_jobs", "node_group, state", "Number of runs in each state: `waiting`, `ready` or `executing`. Reported by the leader only."),
     g(
         "raftsman_queue_oldest_ready_seconds",
         "node_group",
-        "For how long the oldest of what is dispatched next has been ready.",
+        "Seconds that the oldest of the runs next in line for dispatch has been ready, or 0 if \
+         no run is ready. Reported by the leader only.",
     ),
     g(
         "raftsman_periodic_instants_waiting",
         "",
-        "Instants of crons and repeats that are planned next, a job once.",
+        "Number of cron and repeat jobs that are waiting for their next planned occurrence. \
+         Reported by the leader only.",
     ),
     g(
         "raftsman_job_wait_seconds",
         "node_group, quantile",
-        "From due to the first dispatch, in the last minute.",
+        "Seconds from a run's due time to its first dispatch: p50, p90 and p99 over the last \
+         completed minute. Reported by the leader only.",
     ),
     g(
         "raftsman_job_run_seconds",
         "node_group, quantile",
-        "From begin to end of executions, in the last minute.",
+        "Duration of executions in seconds: p50, p90 and p99 over the last completed minute. \
+         Reported by the leader only.",
     ),
     g(
         "raftsman_cron_lateness_seconds",
         "node_group, quantile",
-        "The wait of cron runs alone, in the last minute.",
+        "Seconds from a cron run's due time to its first dispatch: p50, p90 and p99 over the \
+         last completed minute. Reported by the leader only.",
     ),
-    c("raftsman_jobs_submitted_total", "node_group", "Jobs accepted: LTS's receiveJobNum."),
-    c("raftsman_jobs_started_total", "node_group", "Executions dispatched: LTS's pushJobNum."),
+    c("raftsman_jobs_submitted_total", "node_group", "Jobs accepted (`receiveJobNum` in LTS). Reported by the leader only."),
+    c("raftsman_jobs_started_total", "node_group", "Executions dispatched (`pushJobNum` in LTS). Reported by the leader only."),
     c(
         "raftsman_executions_total",
         "node_group, action",
-        "Executions by what their runners said: success, failed, later, exception.",
+        "Finished executions by the result that the runner returned: `success`, `failed`, \
+         `later` or `exception`. Reported by the leader only.",
     ),
-    c("raftsman_jobs_finished_total", "node_group, outcome", "Runs by their fate."),
-    c("raftsman_job_retries_total", "node_group", "Retries planned."),
-    c("raftsman_job_reclaims_total", "node_group", "Executions taken back: LTS's fixExecutingJobNum."),
+    c("raftsman_jobs_finished_total", "node_group, outcome", "Finished runs by final state: `success`, `failed`, `dead`, `cancelled` or `skipped`. \
+     Reported by the leader only."),
+    c("raftsman_job_retries_total", "node_group", "Retries scheduled. Reported by the leader only."),
+    c("raftsman_job_reclaims_total", "node_group", "Executions reclaimed from TaskTrackers (`fixExecutingJobNum` in LTS). Reported by the \
+     leader only."),
     c(
         "raftsman_stale_fence_rejected_total",
         "node_group",
-        "Results of older executions, which changed nothing.",
+        "Results that were ignored because their execution had been superseded (stale fencing \
+         token). Reported by the leader only.",
     ),
     c(
         "raftsman_biz_log_lines_dropped_total",
         "node_group",
-        "Lines of user code that the job log has not: beyond the limit, or dropped on their way.",
+        "Log lines from job code that are missing from the job log, because they exceeded its \
+         limit or were dropped in transit. Reported by the leader only.",
     ),
 ];
 
-/// The metrics as Prometheus text.
+/// Renders the metrics in the Prometheus text format.
 pub async fn render(tracker: &JobTracker) -> String {
     let cluster = match tracker.leader() {
         Some(leader) => Some((leader, Cluster::read(tracker).await)),
@@ -214,7 +239,7 @@ fn describe() {
     for metric in METRICS {
         match metric.sort {
             "counter" => describe_counter!(metric.name, metric.meaning),
-            // `rpc::called` tells it by itself.
+            // `rpc::called` renders the histogram itself.
             "histogram" => {}
             _ => describe_gauge!(metric.name, metric.meaning),
         }
@@ -291,7 +316,7 @@ fn node(tracker: &JobTracker) {
     counter!("raftsman_state_rows_written_total").absolute(written.state_rows);
 }
 
-/// What the leader tells of the whole cluster.
+/// The cluster-wide values that the leader reports.
 #[derive(Debug, Default)]
 struct Cluster {
     now: Timestamp,
@@ -308,7 +333,8 @@ impl Cluster {
             let waiting: usize = indexes.waiting_runs().map(|(_, waiting)| waiting).sum();
             (machine.tables().heads(), indexes.waiting().saturating_sub(waiting))
         };
-        // A disk that fails here fails the next entry too, and that ends the node; a scrape just shows less.
+        // A disk failure here also fails the next entry, which stops the node. Until then, a scrape just
+        // reports less.
         let read = |rows: &Rows<'_>, (heads, instants_waiting)| {
             let trackers = rows.trackers(&Busy::default()).unwrap_or_default();
             let trackers_online = trackers.iter().filter(|tracker| tracker.row.is_online()).count();
@@ -336,18 +362,22 @@ impl Cluster {
     }
 }
 
-/// Which node groups this node tells by name, and what it told of the others: a counter that fell would look like one that
-/// began anew. So a group keeps its name as long as it exists, and what others counted stays when they are gone.
+/// Tracks which node groups have their own label value, and the totals reported for `other`.
+///
+/// Prometheus treats a decreasing counter as a reset. A group therefore keeps its label for as long as it
+/// exists, and the counts in `other` remain after their groups are deleted.
 #[derive(Debug, Default)]
 pub struct GroupsTold {
     names: BTreeSet<String>,
-    /// What the others add up to, as it was last and as it was told.
+    /// The sum over the unlabelled groups at the last scrape, and the monotonic total that was reported for
+    /// them.
     others: GroupRow,
     told: GroupRow,
 }
 
 impl GroupsTold {
-    /// The groups with names, those that dispatched most first, and the others as one.
+    /// Returns up to `limit` groups under their own names and the rest aggregated as `other`. Free labels go
+    /// to the busiest groups.
     fn tell(&mut self, groups: BTreeMap<String, GroupNow>, most: usize) -> BTreeMap<String, GroupNow> {
         self.names.retain(|name| groups.contains_key(name));
         let mut nameless: Vec<_> = groups.iter().filter(|(name, _)| !self.names.contains(*name)).collect();
@@ -465,8 +495,8 @@ mod tests {
         let mut memory = GroupsTold::default();
         let mut other = |all: &[(&str, u64)]| memory.tell(groups(all), 1)[OTHER].counts.dispatched;
         assert_eq!(other(&[("a", 5), ("b", 3), ("c", 1)]), 4);
-        assert_eq!(other(&[("a", 5), ("b", 90), ("c", 1)]), 91, "b does not take its count away with it");
-        assert_eq!(other(&[("a", 5), ("c", 1)]), 91, "nor does it when it is deleted");
+        assert_eq!(other(&[("a", 5), ("b", 90), ("b stays in `other` after it overtakes a", 1)]), 91, "b does not take its count away with it");
+        assert_eq!(other(&[("a", 5), ("c", 1)]), 91, "the count of a deleted group remains");
         assert_eq!(other(&[("a", 5), ("c", 3)]), 93);
     }
 
@@ -478,7 +508,7 @@ mod tests {
         }
     }
 
-    /// `UPDATE_EXPECT=1` makes the page anew.
+    /// Run with `UPDATE_EXPECT=1` to regenerate the page.
     #[test]
     fn the_page_of_metrics_is_fresh() {
         let mut page = String::from(PAGE);
@@ -489,21 +519,21 @@ mod tests {
             } else {
                 format!("`{}`", it.labels.replace(", ", "`, `"))
             };
-            writeln!(page, "| `{}` | {} | {labels} | {} |", it.name, it.sort, it.meaning).expect("a String");
+            writeln!(page, "| `{}` | {} | {labels} | {} |", it.name, it.sort, it.meaning).expect("writing to a String cannot fail");
         }
         page += TASKTRACKER_PAGE;
         for (name, meaning) in crate::tasktracker::GAUGES {
-            writeln!(page, "| `{name}` | {meaning}. |").expect("a String");
+            writeln!(page, "| `{name}` | {meaning}. |").expect("writing to a String cannot fail");
         }
         page += SERIES_PAGE;
         for (of, title) in [
-            (Of::NodeGroup, "Of a node group (`--of group`)"),
-            (Of::TaskTracker, "Of a TaskTracker (`--of tasktracker`)"),
-            (Of::JobTracker, "Of a JobTracker (`--of jobtracker`)"),
+            (Of::NodeGroup, "Node group series (`--of group`)"),
+            (Of::TaskTracker, "TaskTracker series (`--of tasktracker`)"),
+            (Of::JobTracker, "JobTracker series (`--of jobtracker`)"),
         ] {
-            write!(page, "\n### {title}\n\n| name | unit | meaning |\n|---|---|---|\n").expect("a String");
+            write!(page, "\n### {title}\n\n| name | unit | meaning |\n|---|---|---|\n").expect("writing to a String cannot fail");
             for it in SERIES.iter().filter(|it| it.of == of) {
-                writeln!(page, "| `{}` | {} | {} |", it.name, it.unit, it.meaning).expect("a String");
+                writeln!(page, "| `{}` | {} | {} |", it.name, it.unit, it.meaning).expect("writing to a String cannot fail");
             }
         }
         expect_test::expect_file!["../../docs/reference/metrics.md"].assert_eq(&page);
@@ -515,18 +545,20 @@ mod tests {
 
 ## Prometheus
 
-`GET /metrics` on the client port of each JobTracker. Values of the whole cluster come from the leader only, so that sums
-over nodes are right; a counter is since the cluster began and goes on with the next leader. Beside these are the usual
-`process_*` metrics (memory, processor time, threads, file descriptors). Of more than 256 node groups those
-have names that were the busiest when the node began to tell, the others are `other` together.
+Each JobTracker serves `GET /metrics` on its client port. Only the leader reports cluster-wide values, so sums over all
+nodes are correct. Counters with a `node_group` label count from the creation of the cluster and continue across leader
+changes. The standard `process_*` metrics (memory, CPU time, threads, file descriptors) are exported too.
+
+At most 256 node groups get their own `node_group` value: those that were busiest when the node first reported them. The
+remaining groups are aggregated as `other`.
 
 ";
 
     const TASKTRACKER_PAGE: &str = "
-### Of a TaskTracker
+### TaskTracker metrics
 
-`GET /metrics` at the address of `raftsman tasktracker run --http`, for this one process, beside the usual `process_*` metrics. All
-are gauges.
+A TaskTracker started with `raftsman tasktracker run --http` serves `GET /metrics` at that address. The values describe
+that one process, and all of them are gauges. The standard `process_*` metrics are exported too.
 
 | name | meaning |
 |---|---|
@@ -535,12 +567,19 @@ are gauges.
     const SERIES_PAGE: &str = "
 ## Series
 
-One row a minute for each node group in which something happened, each TaskTracker and each JobTracker, replicated like
-the jobs: `raftsman monitor series`, `MonitorService.QuerySeries`. They outlive every leader: the rows of a group add up to
-its counters, whoever led. A TaskTracker's minutes end up to 10 s later than the clock's, each's at its own second; one that
-was cut off tells of up to 500 minutes afterwards. Rows are kept for 3 days, at most a million of them; `raftsman cluster
-limits --set stats_kept=7d --set stats_rows_max=2000000` changes that. A step of several minutes has the sum of
-their counts and the maximum of their gauges. Its quantiles are over all its durations, rounded up by at most an eighth. The
-leader gathers durations, so those of the minute in which it dies are lost.
+Raftsman also stores its own time series, with one row per minute for each active node group, each TaskTracker and each
+JobTracker. Read them with `raftsman monitor series` or `MonitorService.QuerySeries`.
+
+The rows are replicated like jobs, so they survive leader changes, and a node group's rows add up to its counters. Durations
+are the exception: the leader collects them in memory, so those of the minute in which it fails are lost.
+
+Each TaskTracker ends its minutes at its own offset, up to 10 s after the full minute. A TaskTracker that was disconnected
+reports up to 500 missed minutes when it reconnects.
+
+Rows are retained for 3 days, up to one million rows. To change that, run for example
+`raftsman cluster limits --set stats_retention=7d --set stats_rows_max=2000000`.
+
+A query step of several minutes returns the sum of their counts and the maximum of their gauges. Its percentiles cover all
+durations in the step and are rounded up by at most 12.5%.
 ";
 }

@@ -1,5 +1,5 @@
-//! The node: consensus, storage and the leader's loop, wired together. It knows nothing of gRPC or HTTP for clients;
-//! the edges (`rpc`) call in.
+//! The JobTracker node, which connects Raft, storage and the leader's loop. It does not depend on the
+//! client-facing gRPC or HTTP APIs; those (`rpc`) call into it.
 
 #[cfg(feature = "server")]
 mod access;

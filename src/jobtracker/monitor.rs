@@ -1,5 +1,6 @@
-//! Each JobTracker tells of itself once a minute: its row in the series. LTS's Monitor is here a row in the tables, so any
-//! JobTracker can be asked about all of them, and about the time before its own.
+//! Writes each JobTracker's own statistics to its time series once a minute. This replaces LTS's Monitor
+//! service. The rows are replicated, so any JobTracker can report on all of them, including the time before
+//! it started.
 
 use std::time::Duration;
 
@@ -10,23 +11,25 @@ use crate::machine::Command;
 use crate::machine::command::{GroupSample, JobTrackerSample, Stats};
 use crate::machine::stats::{JobTrackerStats, ProcessStats, SAMPLES_MAX};
 
-/// A row that finds no leader in this time is lost: the next one comes in a minute.
+/// A sample that cannot be committed within this time is dropped. The next one follows a minute later.
 const TOLD_WITHIN: Duration = Duration::from_secs(20);
 
 impl JobTracker {
-    /// Gives the series of the node groups a first point without waiting for the minute's end, for the demo's charts.
+    /// Writes a first sample for the node groups without waiting for the end of the minute, so that the
+    /// demo's charts have data.
     pub async fn begin_series(&self) {
         let depths = self.look(|machine| machine.tables().depths()).unwrap_or_default();
         let samples = depths.into_iter().take(SAMPLES_MAX);
         let groups = samples.map(|(group, depth)| GroupSample::of(group, self.now(), &depth)).collect();
         let command = Command::Stats(Stats { groups, ..Stats::default() });
         if let Err(error) = self.command(Lane::Log, command, TOLD_WITHIN).await {
-            tracing::debug!(%error, "the series begin at the minute's end");
+            tracing::debug!(%error, "failed to write the initial statistics; the time series start at the end of the minute");
         }
     }
 }
 
-/// Runs until the node stops; at once over where there is no process to tell of.
+/// Reports statistics until the node stops. Returns immediately if the node has no process probe, as in the
+/// simulation.
 pub(super) async fn tell(tracker: JobTracker) {
     let Some(first) = tracker.process() else { return };
     let Ok(name) = Identity::new(tracker.name()) else { return };
@@ -57,12 +60,12 @@ pub(super) async fn tell(tracker: JobTracker) {
         let sample = JobTrackerSample { name: name.clone(), stats };
         let command = Command::Stats(Stats { jobtrackers: vec![sample], ..Stats::default() });
         if let Err(error) = tracker.command(Lane::Log, command, TOLD_WITHIN).await {
-            tracing::debug!(%error, "the series of this jobtracker miss a minute");
+            tracing::debug!(%error, "failed to write this JobTracker's statistics for this minute");
         }
     }
 }
 
-/// Until the next whole `stats_every` of cluster time.
+/// Returns the time until the next multiple of `stats_every` in cluster time.
 fn until_next(tracker: &JobTracker) -> Duration {
     let every = Millis::from(tracker.options().stats_every).get().max(1);
     Duration::from_millis(every - tracker.now().as_millis() % every)

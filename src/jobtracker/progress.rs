@@ -1,6 +1,7 @@
-//! How far executions are, as their TaskTrackers told the leader last.
+//! Holds the latest progress that TaskTrackers have reported to the leader for their executions.
 //!
-//! In memory only, and nothing depends on it: it goes with the stream that brought it, and is told again on the next one.
+//! The data is only in memory and only for display. It is dropped when its stream ends, and the TaskTracker
+//! reports it again on the next stream.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,23 +11,24 @@ use parking_lot::Mutex;
 use crate::domain::{ExecutionId, Identity};
 use crate::machine::limits::CAPACITY_MAX;
 
-/// Units done, and units in all; 0 when unknown.
+/// The completed units and the total units. The total is 0 if it is unknown.
 pub type Units = (u64, u64);
 
-/// What all streams have told. A stream speaks for its own TaskTracker's executions, whatever it says of others.
+/// The progress reports of all streams. They are keyed by TaskTracker, so a stream cannot affect another
+/// TaskTracker's executions.
 #[derive(Debug, Default)]
 pub struct Progress(Mutex<BTreeMap<(ExecutionId, Identity, u64), Units>>);
 
 impl Progress {
     pub fn of(&self, execution: ExecutionId, tracker: &Identity) -> Option<Units> {
         let told = self.0.lock();
-        // The newest stream's.
+        // Use the report from the newest stream.
         let here = (execution, tracker.clone(), 0)..=(execution, tracker.clone(), u64::MAX);
         told.range(here).next_back().map(|(_, units)| *units)
     }
 }
 
-/// What one stream tells; forgotten when it ends.
+/// Records the progress reports of one stream, and removes them when it is dropped.
 #[derive(Debug)]
 pub struct Telling {
     all: Arc<Progress>,
@@ -41,14 +43,14 @@ impl Telling {
     }
 
     pub fn tell(&mut self, execution: ExecutionId, units: Units) {
-        // Nobody runs more at a time.
+        // No TaskTracker runs more executions than this concurrently.
         if self.executions.len() < CAPACITY_MAX as usize || self.executions.contains(&execution) {
             self.executions.insert(execution);
             self.all.0.lock().insert(self.key(execution), units);
         }
     }
 
-    /// It is over.
+    /// Removes the progress of a finished execution.
     pub fn forget(&mut self, execution: ExecutionId) {
         if self.executions.remove(&execution) {
             self.all.0.lock().remove(&self.key(execution));

@@ -1,6 +1,8 @@
-//! How many jobs a node group and a token may submit, and how many a node group may have waiting: the replicated limits
-//! `group_submits_max`, `token_submits_max` and `group_waiting_max`. Kept by the leader, in its memory: a new one begins to count anew,
-//! and what waits is counted once a second.
+//! Enforces the cluster limits `group_submits_max`, `token_submits_max` and `group_waiting_max`: the
+//! submission rate per node group and per token, and the waiting runs per node group.
+//!
+//! The rate limits use the generic cell rate algorithm (GCRA). The leader holds the state in memory, so a new
+//! leader starts from zero. Waiting runs are counted once a second.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,12 +16,12 @@ use crate::domain::{JobSpec, NodeGroup};
 use crate::machine::Machine;
 use crate::machine::limits::Limits;
 
-/// Who was idle may submit so much at once; so may a single request of any size.
+/// An idle submitter may send this much time's worth of jobs at once. A single request may be of any size.
 const BURST: Duration = Duration::from_secs(1);
-/// When a group with too much waiting may try again: it is counted anew by then.
+/// The retry delay for a group that has too many waiting runs. They have been counted again by then.
 const WAITS: Duration = Duration::from_secs(1);
 
-/// How often the limits are read and what waits is counted.
+/// How often the limits are read and the waiting runs are counted.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
@@ -34,7 +36,7 @@ pub(super) async fn watch(tracker: JobTracker) {
     }
 }
 
-/// The limit that a request ran into.
+/// The limit that a request exceeded.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Exceeded {
     pub(super) retry_after: Duration,
@@ -44,7 +46,7 @@ pub(super) struct Exceeded {
 
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
-    /// Whether there is any limit: most clusters have none, and then nothing is counted.
+    /// Whether any limit is set. Most clusters have none, and then nothing is counted.
     any: AtomicBool,
     counted: Mutex<Counted>,
 }
@@ -55,7 +57,8 @@ struct Counted {
     token_a_second: u64,
     waiting_max: u64,
     full: BTreeSet<NodeGroup>,
-    /// Until when what was submitted takes, at the speed that is allowed.
+    /// The theoretical arrival time per group and token: when its submissions so far would be complete at the
+    /// allowed rate.
     taken: BTreeMap<Whose, Instant>,
 }
 
@@ -66,7 +69,7 @@ enum Whose {
 }
 
 impl Quotas {
-    /// Once a second: what are the limits, and who has too much waiting?
+    /// Reloads the limits and determines which groups have too many waiting runs. Called once a second.
     fn look(&self, now: Instant, machine: &Machine) {
         let limits = &machine.tables().meta().limits;
         let any = is_any(limits);
@@ -87,10 +90,11 @@ impl Quotas {
         self.any.store(any, Ordering::Relaxed);
     }
 
-    /// Counts the jobs of a request, all or none. A full group still accepts a task id that `is_live`, since that adds no job.
+    /// Charges all jobs of a request to the quotas, or none of them. A full group still accepts a job for
+    /// which `is_active` is true, because a duplicate task id adds no job.
     ///
     /// # Errors
-    /// If the request would exceed a limit.
+    /// Fails if the request would exceed a limit.
     pub(super) fn take<'a>(
         &self,
         now: Instant,
@@ -100,7 +104,8 @@ impl Quotas {
         if !self.any.load(Ordering::Relaxed) {
             return Ok(());
         }
-        // `is_live` locks the tables, which `look` holds while it takes this lock.
+        // `is_active` locks the tables, and `refresh` takes this lock while it holds the tables, so release
+        // it first.
         let (waiting_max, full) = {
             let counted = self.counted.lock();
             (counted.waiting_max, counted.full.clone())
@@ -201,7 +206,7 @@ mod tests {
         assert!(refused > 800, "{refused}");
         let seconds = (now - begun).as_secs_f64();
         assert!((8.8..=9.2).contains(&seconds), "a thousand took {seconds} s");
-        assert_eq!(quotas.take(now, jobs("shop", "", 1).iter(), |_| false), Ok(()), "others are free");
+        assert_eq!(quotas.take(now, jobs("shop", "", 1).iter(), |_| false), Ok(()), "other groups are not limited");
     }
 
     #[test]
@@ -221,7 +226,7 @@ mod tests {
             message.starts_with("token \"ann\" exceeded its rate limit (`token_submits_max` = 100"),
             "{message}"
         );
-        assert_eq!(pause.as_secs(), 9, "ten seconds were taken, and one is free");
+        assert_eq!(pause.as_secs(), 9, "ten seconds were charged, minus one second of burst");
         assert_eq!(quotas.take(now, jobs("shop", "bob", 1).iter(), |_| false), Ok(()));
         assert_eq!(
             quotas.take(now, jobs("full", "bob", 1).iter(), |_| false).unwrap_err().retry_after,

@@ -1,4 +1,5 @@
-//! What a TaskTracker's session, or a JobClient that listens, and the leader say to each other, in the domain's words; `rpc` turns it into messages.
+//! The messages between the leader and TaskTracker sessions or listening JobClients, in domain types. `rpc`
+//! converts them to and from protobuf.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,14 +14,14 @@ use crate::machine::reply::{CompleteAnswer, Push};
 use crate::machine::row::FeedbackRow;
 use crate::machine::stats::TrackerStats;
 
-/// Messages that may wait for a session's stream. A TaskTracker that does not read is cut off: it comes back, and what
-/// it did not receive is pushed again.
+/// The maximum number of messages queued for a session's stream. A TaskTracker that does not read is
+/// disconnected. When it reconnects, the executions that it did not receive are pushed again.
 pub const OUTBOX_MESSAGES_MAX: usize = 1024;
 
-/// The way to a session's stream.
+/// The sender for a session's stream.
 pub type Outbox = mpsc::Sender<ToTracker>;
 
-/// A TaskTracker introduces itself.
+/// The first message of a TaskTracker on a new stream.
 #[derive(Clone, Debug)]
 pub struct Hello {
     pub node_group: NodeGroup,
@@ -29,48 +30,49 @@ pub struct Hello {
     pub capacity: u32,
     pub kinds: BTreeSet<Kind>,
     pub running: BTreeSet<ExecutionId>,
+    /// The executions whose results have not been acknowledged yet.
     pub owed: BTreeSet<ExecutionId>,
-    /// It wants no pushes, only to hand in what it owes.
+    /// The TaskTracker accepts no pushes and only delivers its unacknowledged results.
     pub draining: bool,
-    /// Counts the streams of its process; 0 if it does not say.
+    /// The sequence number of this stream within the process, or 0 if the TaskTracker did not send one.
     pub stream_number: u64,
 }
 
-/// What comes from a session after its hello.
+/// A message from a TaskTracker after its hello.
 #[derive(Clone, Debug)]
 pub enum FromTracker {
     Completed {
         results: Vec<ExecutionResult>,
-        /// Whether it takes another push.
+        /// Whether the TaskTracker accepts another push.
         has_room: bool,
     },
-    /// It gives these back; whether they had begun.
+    /// The TaskTracker returns these executions. `began` specifies whether they had started.
     Returned {
         executions: Vec<ExecutionId>,
         began: bool,
     },
     BizLogs(Vec<Lines>),
-    /// It is alive, and runs these.
+    /// The TaskTracker is alive and is running these executions.
     Heartbeat {
         sequence: u64,
         running: BTreeSet<ExecutionId>,
     },
-    /// Asked, it does not know these.
+    /// The response to `Ask`: the TaskTracker does not know these executions.
     Unknown(Vec<ExecutionId>),
-    /// It takes pushes, or none for now.
+    /// Whether the TaskTracker currently accepts pushes.
     Accepting(bool),
-    /// It runs so many executions at a time from now on.
+    /// The TaskTracker's new concurrency.
     Resize(u32),
-    /// Its minutes.
+    /// The TaskTracker's per-minute statistics.
     Samples(Vec<Sample>),
-    /// It has finished everything and goes.
+    /// The TaskTracker has finished all its work and is leaving.
     Left,
 }
 
-/// What a TaskTracker tells of a minute.
+/// A TaskTracker's statistics for one minute.
 #[derive(Clone, Debug)]
 pub struct Sample {
-    /// Counts the samples of its process.
+    /// The sequence number of the sample within the process.
     pub number: u64,
     pub minute: Timestamp,
     pub stats: TrackerStats,
@@ -79,15 +81,16 @@ pub struct Sample {
 #[derive(Clone, Debug)]
 pub struct ExecutionResult {
     pub execution: ExecutionId,
-    /// Where to write down a stale result, if the TaskTracker said it.
+    /// The run under which a stale result is recorded, if the TaskTracker specified it.
     pub run: Option<RunId>,
     pub outcome: Outcome,
-    /// It was sent before and not acknowledged.
+    /// Whether the result was sent before without being acknowledged.
     pub resent: bool,
-    /// From begin to end, by the TaskTracker's clock, if it said both.
+    /// The duration by the TaskTracker's clock, if it reported both the start and the end.
     pub took: Option<Millis>,
 }
 
+/// Consecutive log lines of one execution. `first` is the number of the first line.
 #[derive(Clone, Debug)]
 pub struct Lines {
     pub execution: ExecutionId,
@@ -95,7 +98,7 @@ pub struct Lines {
     pub lines: Vec<BizLogLine>,
 }
 
-/// What the leader says to a session.
+/// A message from the leader to a TaskTracker.
 #[derive(Clone, Debug)]
 pub enum ToTracker {
     Welcome {
@@ -107,7 +110,7 @@ pub enum ToTracker {
         term: u64,
         pushes: Vec<Push>,
     },
-    /// A majority confirmed, after the heartbeat came, that this leader leads.
+    /// Acknowledges a heartbeat. A majority confirmed the leadership after the heartbeat arrived.
     HeartbeatAck(u64),
     CompletedAck(Vec<(ExecutionId, CompleteAnswer)>),
     BizLogsAck(Vec<(ExecutionId, u64)>),
@@ -115,44 +118,45 @@ pub enum ToTracker {
     SamplesAck(u64),
     Terminate {
         execution: ExecutionId,
-        /// In the words of whoever asked for it, if somebody did.
+        /// The reason for the termination, as given by the user who requested it, if any.
         why: String,
     },
     Ask(Vec<ExecutionId>),
-    /// An operator drains it, or no longer does.
+    /// An operator has started or stopped draining the TaskTracker.
     Drain {
         draining: bool,
         leave: bool,
         reason: String,
     },
-    /// How many executions it runs at a time.
+    /// Sets the TaskTracker's concurrency.
     Resize(u32),
 }
 
+/// The reason why the leader rejects or closes a session stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
     /// Another live process has this identity.
     IdentityInUse,
     /// Another stream of the same process carries the session.
     Replaced,
-    /// The session is offline in the tables; say hello again.
+    /// The session is offline in the tables. The TaskTracker must send a new hello.
     SessionEnded,
     NotLeader,
 }
 
-/// The way to a JobClient's stream.
+/// The sender for a JobClient's stream.
 pub type ClientOutbox = mpsc::Sender<ToClient>;
 
-/// What comes from a JobClient that listens.
+/// A message from a listening JobClient.
 #[derive(Clone, Debug)]
 pub enum FromClient {
-    /// Its handler succeeded.
+    /// The handler succeeded for these runs.
     Heard(Vec<RunId>),
-    /// Its handler failed.
+    /// The handler failed for these runs.
     Failed(Vec<FeedbackFailure>),
 }
 
-/// What the leader says to a JobClient that listens.
+/// A message from the leader to a listening JobClient.
 #[derive(Clone, Debug)]
 pub enum ToClient {
     Welcome { term: u64 },

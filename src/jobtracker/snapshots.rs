@@ -1,5 +1,5 @@
-//! When to take a snapshot and how much log to keep, beside openraft's own counts of entries: by the log's bytes and by
-//! time, so that neither large entries nor a quiet year leave a long log on the disk.
+//! Triggers Raft snapshots and purges the log by size and age, in addition to openraft's entry counts. This
+//! keeps the log short even if its entries are large or the cluster is mostly idle.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,15 +7,16 @@ use std::time::Duration;
 use super::JobTracker;
 use crate::store::LogStore;
 
-/// How often the log is looked at.
+/// How often the log size is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// So many bytes of log since the last snapshot ask for another.
+/// A snapshot is triggered when the log has grown by this many bytes since the last one.
 const LOG_BYTES_MAX: u64 = 512 << 20;
-/// So many bytes of log stay although a snapshot has them, so that a follower that was briefly away needs none.
+/// This many bytes of log are retained after a snapshot covers them, so that a follower can catch up without
+/// a snapshot after a short absence.
 const LOG_BYTES_KEPT: u64 = 256 << 20;
-/// How exactly that is kept.
+/// The granularity with which the retained size is tracked.
 const MARK_EVERY: u64 = 16 << 20;
-/// A log that grew at all gets a snapshot after this.
+/// A snapshot is triggered after this time if the log has grown at all.
 const AGE_MAX: Duration = Duration::from_secs(6 * 3600);
 
 pub(super) async fn keep_small(tracker: JobTracker, log: LogStore) {
@@ -45,7 +46,7 @@ pub(super) async fn keep_small(tracker: JobTracker, log: LogStore) {
             tracing::info!(
                 grown_bytes = grown,
                 applied = metrics.applied_index,
-                "the log asks for a snapshot"
+                "triggering a snapshot because of the log's size or age"
             );
             (bytes, taken) = (log.appended_bytes(), now);
             if tracker.raft().trigger_snapshot().await.is_err() {
@@ -55,7 +56,7 @@ pub(super) async fn keep_small(tracker: JobTracker, log: LogStore) {
     }
 }
 
-/// Which entry was the last one when the log had so many bytes, the oldest first.
+/// Pairs of total appended bytes and the last log index at that point, oldest first.
 #[derive(Debug, Default)]
 struct Marks(VecDeque<(u64, u64)>);
 
@@ -66,7 +67,8 @@ impl Marks {
         }
     }
 
-    /// The last entry that need not be kept, once each: a snapshot has it, and enough came after it.
+    /// Returns the last index that can be purged, because the snapshot covers it and enough bytes follow it.
+    /// Each index is returned once.
     fn take_old(&mut self, snapshot: u64) -> Option<u64> {
         let newest = self.0.back()?.0;
         let old = |(bytes, last): &(u64, u64)| bytes + LOG_BYTES_KEPT <= newest && *last <= snapshot;
@@ -85,7 +87,8 @@ mod tests {
         for step in 0..40 {
             marks.note(step * MARK_EVERY / 2, step * 10);
         }
-        // The newest mark is at 19 steps of 16 MiB, so what was there 16 of them before is old: the entries up to 60.
+        // The newest mark is at 19 x 16 MiB, so everything at least 16 marks earlier can be purged: the
+        // entries up to 60.
         assert_eq!(marks.take_old(0), Some(0));
         assert_eq!(marks.take_old(45), Some(40));
         assert_eq!(marks.take_old(45), None);

@@ -1,4 +1,5 @@
-//! The text of a token, `rft_ID_SECRET`: drawn once, shown once, and known later by its hash alone.
+//! The text form of an API token, `rft_ID_SECRET`. A token is shown once when it is generated; afterwards
+//! only its hash is stored.
 
 use std::fmt;
 
@@ -8,12 +9,12 @@ use crate::domain::TokenId;
 use crate::machine::token::SecretHash;
 use crate::tls;
 
-/// How every token begins, so that scanners of logs and repositories find it.
+/// The prefix of every token, which lets secret scanners find tokens in logs and repositories.
 const PREFIX: &str = "rft_";
 const ID_CHARS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 const ID_LENGTH: usize = 8;
 
-/// A token as a caller shows it. Nothing prints it by accident.
+/// A token as a caller presents it. `Debug` redacts the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TokenText {
     pub id: TokenId,
@@ -27,14 +28,14 @@ impl fmt::Debug for TokenText {
 }
 
 impl TokenText {
-    /// With 256 random bits.
+    /// Generates a token with a random id and a 256-bit random secret.
     pub fn draw() -> TokenText {
         let drawn: [u8; ID_LENGTH] = tls::random();
         let id: String = drawn.iter().map(|byte| char::from(ID_CHARS[usize::from(byte % 32)])).collect();
         TokenText::named(TokenId::new(id).expect("8 printable characters"))
     }
 
-    /// The same with an id that says what it is for.
+    /// Generates a token with the given id and a 256-bit random secret.
     pub fn named(id: TokenId) -> TokenText {
         let drawn: [u8; 32] = tls::random();
         TokenText { id, secret: drawn.iter().map(|byte| format!("{byte:02x}")).collect() }
@@ -48,17 +49,18 @@ impl TokenText {
         Some(TokenText { id, secret: secret.to_ascii_lowercase() })
     }
 
-    /// As the caller shows it.
+    /// Returns the full text, including the secret.
     pub fn reveal(&self) -> String {
         format!("{PREFIX}{}_{}", self.id, self.secret)
     }
 
-    /// A plain hash is enough for a secret that nobody can guess.
+    /// Returns the SHA-256 of the secret. A fast, unsalted hash is sufficient, because the secret is too
+    /// random to guess.
     pub fn hash(&self) -> SecretHash {
         Sha256::digest(&self.secret).into()
     }
 
-    /// Compares in the same time whatever they have in common.
+    /// Returns whether the secret has this hash, comparing in constant time.
     pub fn is(&self, hash: &SecretHash) -> bool {
         self.hash().iter().zip(hash).fold(0, |differs, (here, there)| differs | (here ^ there)) == 0
     }

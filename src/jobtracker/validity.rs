@@ -38,10 +38,11 @@ impl Validity {
         &self.ended
     }
 
-    /// Checks the credential against the node's current state, without the delay of [`Validity::ended`].
+    /// Checks the credential against the node's current state, without the delay of
+    /// [`CredentialValidity::ended`].
     ///
     /// # Errors
-    /// If the credential was revoked or has expired.
+    /// Fails if the credential was revoked or has expired.
     pub fn check(&self, tracker: &JobTracker) -> Result<(), Stranger> {
         self.credential.check(tracker)?;
         if self.ended.is_cancelled() { Err(self.credential.unknown()) } else { Ok(()) }

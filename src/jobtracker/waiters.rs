@@ -1,4 +1,5 @@
-//! Who waits for a job to move: woken on every node when an entry is applied that ended one of its runs, or the job.
+//! Wakes the requests that are waiting for a job. Each node wakes its own waiters when it applies an entry
+//! that ends the job or one of its runs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use crate::machine::{Applied, Effect};
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
     waiting: Mutex<Waiting>,
-    /// So that nobody waiting costs one load an entry.
+    /// The number of watched jobs. Without waiters, applying an entry costs only one atomic load.
     count: AtomicUsize,
 }
 
@@ -23,7 +24,7 @@ struct Waiting {
     next_number: u64,
 }
 
-/// One wait; it is forgotten when this goes away.
+/// A registered wait for a job. Dropping it removes the registration.
 #[derive(Debug)]
 pub struct JobMoves {
     waiters: Arc<Waiters>,
@@ -33,9 +34,9 @@ pub struct JobMoves {
 }
 
 impl JobMoves {
-    /// Resolves when a run of the job, or the job itself, has ended after this was made.
+    /// Resolves once the job or one of its runs has ended since this watcher was created.
     pub async fn moved(&mut self) {
-        // The sender goes away only by sending.
+        // The sender is dropped only after it has sent.
         let _ = (&mut self.moved).await;
     }
 }
@@ -76,7 +77,7 @@ impl Waiters {
         for effect in &applied.effects {
             if let Effect::Finished(run) = effect {
                 for waiter in waiting.jobs.remove(&run.job).unwrap_or_default().into_values() {
-                    // One that went away wants no call.
+                    // The waiter may have gone away.
                     let _ = waiter.send(());
                 }
             }
@@ -107,7 +108,7 @@ mod tests {
         assert!(first.moved().now_or_never().is_some());
         drop((first, second));
         drop(waiters.watch(JobId::from_u64(9)));
-        assert!(waiters.waiting.lock().jobs.is_empty(), "who went away is forgotten");
+        assert!(waiters.waiting.lock().jobs.is_empty(), "dropped watchers must be removed");
         assert_eq!(waiters.count.load(Ordering::Relaxed), 0);
     }
 }

@@ -1,5 +1,6 @@
-//! What the group robots of DingTalk, Feishu and WeCom take: a text, and of the first two a signature. They refuse with status 200
-//! and a code in the answer.
+//! Formats and signs messages for the group chat bots of DingTalk, Feishu and WeCom. Only the first two
+//! support signatures. All three report a rejection with HTTP status 200 and an error code in the response
+//! body.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,10 +12,10 @@ use super::webhook::hmac;
 use crate::domain::Timestamp;
 use crate::wire::cut;
 
-/// As much as WeCom takes, which is the least.
+/// WeCom's limit, which is the lowest of the three.
 const TEXT_BYTES_MAX: usize = 2048;
 
-/// Where a text is posted, and as what.
+/// Returns the URL and the JSON body that post `text` to the bot.
 pub(super) fn message(
     robot: ChatRobot,
     mut url: Url,
@@ -46,13 +47,13 @@ pub(super) fn message(
     }
 }
 
-/// Why a robot did not take it, if it says so.
+/// Returns the error that the bot's response body reports, if any.
 pub(super) fn refusal(answer: &[u8]) -> Option<String> {
     let answer: Value = serde_json::from_slice(answer).ok()?;
     let code = ["errcode", "code", "StatusCode"].iter().find_map(|name| answer[name].as_i64());
     let code = code.filter(|code| *code != 0)?;
     let why = ["errmsg", "msg", "StatusMessage"].iter().find_map(|name| answer[name].as_str());
-    Some(format!("it refused with code {code}: {}", why.unwrap_or("it does not say why")))
+    Some(format!("the chat bot rejected the message with code {code}: {}", why.unwrap_or("no reason given")))
 }
 
 #[cfg(test)]
@@ -64,11 +65,12 @@ mod tests {
         let now = Timestamp::from_millis(1_700_000_000_123);
         let robots = [ChatRobot::DingTalk, ChatRobot::Feishu, ChatRobot::WeCom];
         let told = robots.map(|robot| {
-            let url = Url::parse("https://chat.example/send?key=k").expect("it is one");
+            let url = Url::parse("https://chat.example/send?key=k").expect("the URL is valid");
             let (url, body) = message(robot, url, Some(b"SECs3cret"), now, "ops: 坏了".into());
             format!("{url}\n{body}\n")
         });
-        // The signatures were made by the robots' own rule with another program.
+        // The expected signatures were computed with a separate program, following each bot's signing
+        // algorithm.
         expect_test::expect![[r#"
             https://chat.example/send?key=k&timestamp=1700000000123&sign=IrvFwUpT3rbKAwztd6K9%2Bp7IQCjALVe%2BQEuzdi%2FY6mQ%3D
             {"msgtype":"text","text":{"content":"ops: 坏了"}}
@@ -86,7 +88,7 @@ mod tests {
         assert_eq!(refusal(r#"{"code":0,"msg":"success","data":{}}"#), None);
         assert_eq!(refusal("ok"), None);
         let wrong = refusal(r#"{"errcode":310000,"errmsg":"sign not match"}"#);
-        assert_eq!(wrong.as_deref(), Some("it refused with code 310000: sign not match"));
+        assert_eq!(wrong.as_deref(), Some("the chat bot rejected the message with code 310000: sign not match"));
         assert!(refusal(r#"{"code":19021,"msg":"sign match fail"}"#).is_some());
     }
 }

@@ -1,8 +1,9 @@
-//! From what was found now to what changes: an alarm is raised when its rule has held for long enough and is over when it
-//! has not held for long enough. Pure: findings, rows and the clock come in, changes go out.
+//! Turns the current findings into alarm state changes. An alarm is raised once its condition has been true
+//! for long enough, and recovers once it has been false for long enough. Pure: the findings, rows and time
+//! are inputs.
 //!
-//! The rows tell what is raised, so that a new leader neither raises again what stands nor ends what it has not watched for
-//! as long as the rule looks back.
+//! The rows record which alarms are raised, so a new leader does not raise them again. A node also does not
+//! recover an alarm until it has been observing for the rule's whole window.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -13,14 +14,14 @@ use crate::machine::alarm::{AlarmReading, AlarmRow};
 use crate::machine::command::{AlarmChange, AlarmState};
 use crate::machine::limits::ALARM_CHANGES_MAX;
 
-/// An alarm by what it is about.
+/// Identifies an alarm by its rule and subject.
 pub(super) type Place = (AlarmRule, AlarmSubject);
 pub(super) type Rows = BTreeMap<Place, AlarmRow>;
 
-/// How often the row of what stays raised is refreshed.
+/// How often the row of an alarm that stays raised is refreshed.
 const REFRESH_AFTER: Millis = Millis::from_secs(60);
 
-/// A rule that holds, or nearly does.
+/// A rule whose value has reached its threshold or is close to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Finding {
     pub(super) rule: AlarmRule,
@@ -31,22 +32,22 @@ pub(super) struct Finding {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Level {
-    /// Beyond the threshold.
+    /// The value has reached the threshold.
     Bad,
-    /// Not far enough below the threshold for the end of an alarm.
+    /// The value is below the threshold, but not far enough for a raised alarm to recover.
     Near,
 }
 
-/// Since when what holds or does not.
+/// Tracks how long each alarm condition has been true or false.
 #[derive(Debug)]
 pub(super) struct Evaluation {
-    /// Since when this node watches.
+    /// When this node started observing.
     began: Instant,
     bad: BTreeMap<Place, Instant>,
     good: BTreeMap<Place, Instant>,
 }
 
-/// The present, by both clocks.
+/// The current time on the monotonic clock and in cluster time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Present {
     pub(super) monotonic: Instant,
@@ -58,13 +59,14 @@ impl Evaluation {
         Evaluation { began, bad: BTreeMap::new(), good: BTreeMap::new() }
     }
 
-    /// Another leader has judged meanwhile: only the rows tell what stands.
+    /// Discards the timers after a change of leader. Another leader may have evaluated the rules, so only the
+    /// rows are reliable.
     pub(super) fn forget(&mut self) {
         self.bad.clear();
         self.good.clear();
     }
 
-    /// What changes. It is found again at the next step if it does not come to pass.
+    /// Returns the changes that are due. A change that is not applied is returned again by the next step.
     pub(super) fn step(
         &mut self,
         now: Present,

@@ -1,4 +1,4 @@
-//! Mails: one for all that there is to say.
+//! Sends alarm notifications by email over SMTP.
 
 use anyhow::Context as _;
 use lettre::message::header::{HeaderName, HeaderValue};
@@ -11,21 +11,22 @@ use lettre::{Address, AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
 use super::{MailOptions, MailSecurity};
 use crate::process::host;
 
-/// Sends one mail to everybody.
+/// Sends one email to all recipients.
 ///
 /// # Errors
-/// If the server did not surely take it.
+/// Fails unless the server confirms that it accepted the email.
 pub(super) async fn send(options: &MailOptions, subject: String, text: String) -> anyhow::Result<()> {
     let message = write(options, subject, text)?;
     transport(options)?.send(message).await?;
     Ok(())
 }
 
-/// With all that large mail hosts ask for: they refuse a mail without an id, and guess the letters of one without a charset.
+/// Builds the email with the headers that large providers expect. They reject an email without a message id,
+/// and guess the encoding of one without a charset.
 fn write(options: &MailOptions, subject: String, text: String) -> anyhow::Result<Message> {
     let from = mailbox(&options.from)?;
     let id = format!("<{:016x}{:016x}@{}>", fastrand::u64(..), fastrand::u64(..), domain(&from.email));
-    // RFC 3834: nobody's absence note answers it.
+    // This header suppresses out-of-office replies (RFC 3834).
     let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
     let automatic = HeaderValue::new(automatic, "auto-generated".into());
     let mut message =
@@ -33,25 +34,26 @@ fn write(options: &MailOptions, subject: String, text: String) -> anyhow::Result
     for to in &options.to {
         message = message.to(mailbox(to)?);
     }
-    message.singlepart(SinglePart::plain(text)).context("the mail cannot be written")
+    message.singlepart(SinglePart::plain(text)).context("cannot build the email")
 }
 
-/// In ASCII, as an id and a greeting want it.
+/// Returns the address's domain, or `localhost` if it is not ASCII, which message ids and the SMTP greeting
+/// require.
 fn domain(address: &Address) -> &str {
     Some(address.domain()).filter(|domain| domain.is_ascii()).unwrap_or("localhost")
 }
 
 fn mailbox(address: &str) -> anyhow::Result<Mailbox> {
-    address.parse().with_context(|| format!("{address:?} is no mail address"))
+    address.parse().with_context(|| format!("invalid email address {address:?}"))
 }
 
-/// Whether a mail can be sent from or to it.
+/// Returns whether `text` is a valid sender or recipient address.
 pub(in crate::jobtracker) fn is_address(text: &str) -> bool {
     text.parse::<Mailbox>().is_ok()
 }
 
 fn transport(options: &MailOptions) -> anyhow::Result<AsyncSmtpTransport<Tokio1Executor>> {
-    let tls = || TlsParameters::new(options.host.clone()).context("TLS cannot be used");
+    let tls = || TlsParameters::new(options.host.clone()).context("cannot set up TLS for the SMTP server");
     let security = match options.security {
         MailSecurity::StartTls => Tls::Required(tls()?),
         MailSecurity::Tls => Tls::Wrapper(tls()?),
@@ -67,12 +69,13 @@ fn transport(options: &MailOptions) -> anyhow::Result<AsyncSmtpTransport<Tokio1E
     }
     let file = &options.password_file;
     let password = std::fs::read_to_string(file)
-        .with_context(|| format!("the password in {} cannot be read", file.display()))?;
+        .with_context(|| format!("cannot read the SMTP password file {}", file.display()))?;
     let password = password.trim_end_matches(['\r', '\n']).to_owned();
     Ok(transport.credentials(Credentials::new(options.user.clone(), password)).build())
 }
 
-/// As whom this machine greets the server, which may refuse a name without a domain: then the sender's stands for it.
+/// Returns the host name for the SMTP greeting. A server may reject a name without a domain, so the sender's
+/// domain replaces such a name.
 fn greeting(from: &Address, host: String) -> String {
     if host.contains('.') { host } else { domain(from).to_owned() }
 }
@@ -95,8 +98,8 @@ mod tests {
             batch: Duration::ZERO,
             timeout: Duration::ZERO,
         };
-        let mail = write(&options, subject.into(), text.into()).expect("it can be written").formatted();
-        String::from_utf8(mail).expect("it is ASCII")
+        let mail = write(&options, subject.into(), text.into()).expect("the email is valid").formatted();
+        String::from_utf8(mail).expect("the email is ASCII")
     }
 
     #[test]
@@ -106,7 +109,7 @@ mod tests {
         let of = |name: &str| headers.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
         let id = of("Message-ID: ");
         assert!(id.starts_with('<') && id.ends_with("@example.com>") && id.len() == 46, "{id:?}");
-        assert!(!written("", "").contains(id), "each has its own");
+        assert!(!written("", "").contains(id), "message ids must be unique");
         assert_eq!((of("MIME-Version: "), of("Auto-Submitted: ")), ("1.0", "auto-generated"));
         assert_eq!(of("Content-Type: "), "text/plain; charset=utf-8");
         assert_eq!(of("Content-Transfer-Encoding: "), "7bit");
@@ -124,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_server_is_greeted_by_a_name_with_a_domain() {
-        let from: Address = "raftsman@example.com".parse().expect("it is one");
+        let from: Address = "raftsman@example.com".parse().expect("the address is valid");
         assert_eq!(greeting(&from, "n1.example.org".into()), "n1.example.org");
         assert_eq!(greeting(&from, "n1".into()), "example.com");
     }

@@ -1,9 +1,10 @@
-//! Alarms: what an operator must hear of before it hurts, by rules, told to webhooks and by mail.
+//! Built-in alarms: evaluates rules and sends notifications to webhooks and by email.
 //!
-//! The leader judges the cluster and writes into the log what changes, so that an alarm is one alarm whoever leads. What
-//! only one node can know (no leader, its own disk, files and memory) it judges by itself and keeps in memory: `local`.
-//! Each target has a task of its own that looks for what it has not been told, so a target that does not answer holds up
-//! nobody. `docs/operations/alarms.md` is the page for whoever is woken.
+//! The leader evaluates the cluster-wide rules and writes state changes to the Raft log, so an alarm keeps
+//! its identity across leader changes. Each node evaluates its local rules (no leader, disk, open files,
+//! memory) itself and holds those alarms in memory. Each notification target has its own task, so an
+//! unresponsive target does not delay the others. `docs/operations/alarms.md` is the guide for on-call
+//! engineers.
 
 #[cfg(feature = "server")]
 mod chat;
@@ -50,16 +51,17 @@ pub use targets::TestError;
 pub use view::{AlarmView, SilenceView, TargetView};
 use window::Window;
 
-/// How long the leader waits for its own findings to be written: they are found again.
+/// How long the leader waits for alarm changes to commit. After a timeout, the next evaluation produces them
+/// again.
 const WRITE_WITHIN: Duration = Duration::from_secs(2);
-/// Recovered alarms of this node that are kept.
+/// Beyond this number of local alarms, the oldest recovered ones are dropped.
 const LOCAL_KEPT: usize = 64;
 
-/// What a node knows of alarms besides the tables.
+/// A node's in-memory alarm state.
 #[derive(Debug)]
 pub(super) struct Alarms {
     local: Mutex<Rows>,
-    /// Changes whenever somebody may have to be told of something.
+    /// Changes whenever a target may have a notification to send.
     news: watch::Sender<u64>,
     #[cfg(feature = "server")]
     targets: Vec<std::sync::Arc<targets::Target>>,
@@ -82,7 +84,7 @@ impl Alarms {
     }
 }
 
-/// Judges and tells until the node stops.
+/// Starts the tasks that evaluate rules and send notifications until the node stops.
 pub(super) fn start(tracker: &JobTracker) {
     tokio::spawn(watch(tracker.clone()));
     #[cfg(feature = "server")]
@@ -101,19 +103,19 @@ async fn watch(tracker: JobTracker) {
         }
         watching.judge_this_node(&tracker);
         if let Err(error) = watching.judge_the_cluster(&tracker).await {
-            // A disk that fails here fails the next entry too, and that ends the node.
-            tracing::warn!(%error, "the alarms cannot be judged");
+            // A disk failure here also fails the next log entry, which stops the node.
+            tracing::warn!(%error, "failed to evaluate alarm rules");
         }
     }
 }
 
-/// What one node remembers between two looks.
+/// The state that a node carries from one evaluation to the next.
 struct Watching {
     options: AlarmOptions,
     cluster: Evaluation,
     here: Evaluation,
     window: Window,
-    /// The term of which this node judged last.
+    /// The term in which this node led at the last evaluation, or `None` if it was not the leader.
     term: Option<u64>,
     leaderless_since: Option<Instant>,
     #[cfg(feature = "server")]
@@ -140,11 +142,12 @@ impl Watching {
         Present { monotonic: tracker.clock().monotonic(), time: tracker.now() }
     }
 
-    /// What only this node can know: no row is needed, and none could be written without a leader.
+    /// Evaluates the local rules. Their alarms are not replicated, which would be impossible without a
+    /// leader.
     fn judge_this_node(&mut self, tracker: &JobTracker) {
         let mut now = Watching::present(tracker);
         if now.time == Timestamp::default() {
-            // A node of no cluster, or one that has heard no majority since it started.
+            // The node belongs to no cluster, or has had no contact with a majority since it started.
             now.time = tracker.clock().wall();
         }
         let local = self.local(tracker, now.monotonic);
@@ -163,11 +166,11 @@ impl Watching {
 
     fn local(&mut self, tracker: &JobTracker, now: Instant) -> Local {
         let metrics = tracker.raft().metrics();
-        // Who is alone is its own majority, and hears nobody answer.
+        // A single voter is its own majority and receives no responses from peers.
         let needs_others = metrics.voters.len() > 1;
         let leadership = tracker.leadership().borrow().clone();
-        // A majority that has never answered this leader is silent for as long as it leads: leadership was handed to it by the
-        // last other one that was up.
+        // If a majority has never responded to this leader, count the silence from the start of its term.
+        // This happens when the last other running node transferred leadership to it.
         let leads_for = || now.saturating_duration_since(leadership.since);
         let cut_off = (needs_others && metrics.leader == Some(metrics.id))
             .then(|| metrics.quorum_silence.unwrap_or_else(leads_for));
@@ -177,7 +180,7 @@ impl Watching {
         let disk = match tracker.look_at_disk() {
             Ok(free_percent) => Some((free_percent, tracker.options().disk_free_min_percent)),
             Err(error) => {
-                tracing::warn!(%error, "the disk does not tell how full it is");
+                tracing::warn!(%error, "failed to read free disk space");
                 None
             }
         };
@@ -221,7 +224,7 @@ impl Watching {
         }
         changes.iter().for_each(|change| log(change, known.get(&(change.rule, change.subject.clone()))));
         let command = Command::SetAlarms(SetAlarms { changes });
-        // What is not written is found again.
+        // If the command fails, the next evaluation produces the changes again.
         if tracker.command(Lane::Drain, command, WRITE_WITHIN).await.is_ok() {
             tracker.alarms().tell();
         }
@@ -229,7 +232,7 @@ impl Watching {
     }
 }
 
-/// Says what begins and what ends; that something stays is no news.
+/// Logs an alarm that is raised or recovers. The refresh of a raised alarm is not logged.
 fn log(change: &AlarmChange, known: Option<&AlarmRow>) {
     let stands = known.is_some_and(AlarmRow::is_raised);
     match &change.to {
@@ -238,7 +241,7 @@ fn log(change: &AlarmChange, known: Option<&AlarmRow>) {
             rule = %change.rule, subject = %change.subject, severity = %reading.severity, "alarm: {}", reading.text
         ),
         AlarmState::Recovered => {
-            tracing::info!(rule = %change.rule, subject = %change.subject, "the alarm is over");
+            tracing::info!(rule = %change.rule, subject = %change.subject, "alarm recovered");
         }
     }
 }

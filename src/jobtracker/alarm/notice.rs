@@ -1,4 +1,5 @@
-//! What a target is told: the stable shape of a webhook's body, and the words of a mail. `docs/operations/alarms.md` has both.
+//! Builds alarm notifications: the stable JSON body of a webhook and the text of an email.
+//! `docs/operations/alarms.md` documents both.
 
 use std::fmt::Write as _;
 
@@ -8,17 +9,17 @@ use super::AlarmView;
 use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject};
 use crate::machine::alarm::{AlarmNews, Owed};
 
-/// Alarms that a mail names one by one.
+/// The maximum number of alarms that an email lists individually.
 const MAIL_LINES_MAX: usize = 100;
 
-/// One alarm that a target is to be told of.
+/// A pending notification about one alarm.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Notice {
     pub(super) alarm: AlarmView,
     pub(super) owed: Owed,
 }
 
-/// Who tells.
+/// The node that sends a notification.
 #[derive(Clone, Debug)]
 pub(super) struct Teller {
     /// The cluster's id; empty if the node belongs to none yet.
@@ -26,16 +27,16 @@ pub(super) struct Teller {
     pub(super) node: String,
 }
 
-/// The body of a webhook. Fields are added, never changed.
+/// The JSON body of a webhook. Fields may be added but never changed.
 #[derive(Debug, Serialize)]
 pub(super) struct Body {
     version: u32,
-    /// The same whenever the same news are sent again.
+    /// Stays the same when a notification is retried.
     event_id: String,
-    /// The same for all that is told of one rule and subject.
+    /// The same for all notifications about one rule and subject.
     dedup_key: String,
     state: &'static str,
-    /// How often the target was told before that it is raised.
+    /// How many times the target has already been notified that the alarm is raised.
     repeated: u32,
     rule: &'static str,
     subject: String,
@@ -46,13 +47,13 @@ pub(super) struct Body {
     unit: &'static str,
     raised_at: Option<String>,
     recovered_at: Option<String>,
-    /// `cluster`, or `node` if only the node that tells knows.
+    /// `cluster`, or `node` for an alarm that is local to the sending node.
     scope: &'static str,
     cluster: String,
     node: String,
 }
 
-/// What a webhook is told, and the same in words for a chat.
+/// A notification as a webhook body and as plain text for a chat bot.
 #[derive(Debug)]
 pub(super) struct News {
     pub(super) body: Body,
@@ -95,7 +96,7 @@ impl Teller {
         }
     }
 
-    /// What `raftsman alarm test` sends.
+    /// Returns the body that `raftsman alarm test` sends.
     pub(super) fn test_body(&self) -> Body {
         let id = fastrand::u64(..);
         Body {
@@ -121,12 +122,12 @@ impl Teller {
 
     fn dedup_key(&self, rule: AlarmRule, subject: &AlarmSubject, local: bool) -> String {
         let cluster = &self.cluster;
-        // What two nodes know each by itself are two alarms, also if they judge the same.
+        // Local alarms of two nodes are distinct, even if they have the same rule and subject.
         let whose = if local { format!("@{}", self.node) } else { String::new() };
         format!("{cluster}/{rule}/{subject}{whose}")
     }
 
-    /// The subject and the text of a mail about all of them.
+    /// Returns the subject and the text of one email that covers all `notices`.
     pub(super) fn mail(&self, notices: &[Notice]) -> (String, String) {
         let mut text = String::new();
         for notice in notices.iter().take(MAIL_LINES_MAX) {
@@ -134,22 +135,22 @@ impl Teller {
         }
         if notices.len() > MAIL_LINES_MAX {
             let more = notices.len() - MAIL_LINES_MAX;
-            writeln!(text, "and {more} more: raftsman alarm list").expect("a String takes everything");
+            writeln!(text, "and {more} more: raftsman alarm list").expect("writing to a String cannot fail");
         }
-        write!(text, "\nTold by JobTracker {} of cluster {}.\n", self.node, self.cluster)
-            .expect("a String takes everything");
+        write!(text, "\nSent by JobTracker {} of cluster {}.\n", self.node, self.cluster)
+            .expect("writing to a String cannot fail");
         (title(notices), text)
     }
 
     pub(super) fn test_mail(&self) -> (String, String) {
         (
             "[raftsman] test".into(),
-            format!("{TEST}\n\nTold by JobTracker {} of cluster {}.\n", self.node, self.cluster),
+            format!("{TEST}\n\nSent by JobTracker {} of cluster {}.\n", self.node, self.cluster),
         )
     }
 }
 
-const TEST: &str = "This is a test: alarms reach you.";
+const TEST: &str = "This is a test notification. Alarms can reach this target.";
 
 fn state(news: AlarmNews) -> &'static str {
     match news {
@@ -158,7 +159,7 @@ fn state(news: AlarmNews) -> &'static str {
     }
 }
 
-/// The worst comes first.
+/// Returns the email subject, which names the most severe alarm.
 fn title(notices: &[Notice]) -> String {
     let worst = |notice: &&Notice| {
         let raised = notice.owed.news == AlarmNews::Raised;
@@ -184,8 +185,8 @@ fn line(text: &mut String, notice: &Notice) {
     let AlarmView { rule, subject, row, .. } = &notice.alarm;
     let over = row.recovered.map_or(String::new(), |at| format!(", recovered {at}"));
     writeln!(text, "{} {rule} {subject}: {}", word(notice), row.reading.text)
-        .expect("a String takes everything");
-    writeln!(text, "    raised {}{over}", row.raised).expect("a String takes everything");
+        .expect("writing to a String cannot fail");
+    writeln!(text, "    raised {}{over}", row.raised).expect("writing to a String cannot fail");
 }
 
 #[cfg(test)]

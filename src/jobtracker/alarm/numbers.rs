@@ -1,5 +1,5 @@
-//! What the rules judge: numbers of the groups, of the TaskTrackers and of the JobTrackers, read from what the leader has
-//! anyway. The work grows with the number of groups and TaskTrackers, never with the number of jobs.
+//! Collects the readings that the cluster-wide rules evaluate, from state that the leader already has. The
+//! cost grows with the number of node groups and TaskTrackers, never with the number of jobs.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,7 +12,8 @@ use crate::machine::command::OfflineReason;
 use crate::machine::row::{LiveState, Row, TrackerRow, TrackerState};
 use crate::machine::{BaseError, Indexes, Key, Machine, ReadyGroup, Rows};
 
-/// Ready runs of a group that are looked at for the oldest: one for each kind and priority.
+/// How many ready runs of a group are examined to find the oldest. There is one candidate per kind and
+/// priority.
 const CANDIDATES_MAX: usize = 64;
 
 /// The cluster as its leader sees it.
@@ -22,15 +23,15 @@ pub(super) struct Numbers {
     /// Groups that have ready runs.
     pub(super) groups: BTreeMap<NodeGroup, Backlog>,
     pub(super) online: BTreeMap<NodeGroup, usize>,
-    /// TaskTrackers that fell silent, and when.
+    /// TaskTrackers that went offline because their heartbeats stopped, with the time at which they did.
     pub(super) silent: Vec<(NodeGroup, Identity, Timestamp)>,
-    /// Feedback that is kept for each group of JobClients, waiting or dead, and how much may be.
+    /// For each JobClient group, the larger of its pending and dead-letter feedback counts, and the limit.
     pub(super) feedback: BTreeMap<NodeGroup, (u64, u64)>,
-    /// How long ago each other JobTracker answered, by its name.
+    /// The time since each other JobTracker last responded, by name.
     pub(super) silences: Vec<(String, Duration)>,
-    /// How many milliseconds each JobTracker's clock is from the majority's, by its name.
+    /// The offset of each JobTracker's clock from the majority in milliseconds, by name.
     pub(super) skews: Vec<(String, i64)>,
-    /// How long cluster time stands still until the clocks have reached it.
+    /// How long cluster time remains paused until the wall clocks catch up with it.
     pub(super) stands_for: Option<Millis>,
     pub(super) tokens: Vec<ExpiringToken>,
 }
@@ -39,13 +40,13 @@ pub(super) struct Numbers {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Backlog {
     pub(super) count: usize,
-    /// Since when the one is ready that was due first, over all kinds and priorities.
+    /// When the longest-waiting run became ready, across all kinds and priorities.
     pub(super) oldest: Option<Timestamp>,
-    /// The earliest instant of a periodic job that was due and has not started.
+    /// The earliest occurrence of a periodic job that is due and has not started.
     pub(super) late: Option<(RunId, Timestamp)>,
 }
 
-/// What finished in a group since the cluster began.
+/// The counts of a group's finished runs, by final state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Finished {
     pub(super) succeeded: u64,
@@ -88,7 +89,7 @@ impl Numbers {
         let members = metrics.voters.iter().chain(&metrics.learners);
         let names: BTreeMap<_, _> = members.map(|member| (member.id, member.node.name.clone())).collect();
         let name = |id| names.get(&id).filter(|name| !name.is_empty()).cloned();
-        // Whom this leader has never heard is silent since it leads.
+        // A member that has never responded to this leader counts as silent since the start of the term.
         let leads_since = tracker.leadership().borrow().since;
         let leads_for = tracker.clock().monotonic().saturating_duration_since(leads_since);
         let silence = |id| metrics.silence.get(&id).copied().unwrap_or(leads_for);
@@ -99,7 +100,7 @@ impl Numbers {
     }
 }
 
-/// What the index knows of the ready runs of each group, and those among which the oldest one is.
+/// Returns each group's backlog according to the index, with the candidates for its oldest run.
 fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Vec<RunId>)> {
     let of_group = |(group, ready): (&NodeGroup, &ReadyGroup)| {
         let late = ready.first_instant().map(|(due, run)| (run, due));
@@ -133,7 +134,7 @@ fn feedback(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, (u64, u64)>, BaseErro
     Ok(groups.into_iter().map(|(group, row)| (group, (row.pending.max(row.dead), most))).collect())
 }
 
-/// What finished in each group.
+/// Returns each group's counts of finished runs since the cluster was created.
 pub(super) fn finished(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, Finished>, BaseError> {
     let (from, to) = (Key::first_group(), Key::first_client());
     let mut groups = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! What is an alarm, and who is told. The same on all JobTrackers: whoever leads judges by its own.
+//! Alarm thresholds and notification targets. They should be the same on all JobTrackers, because the current
+//! leader uses its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -7,35 +8,35 @@ use std::time::Duration;
 
 use crate::domain::{AlarmRule, AlarmSeverity, AlarmTarget, Millis};
 
-/// How a node judges and tells.
+/// How a node evaluates alarm rules and sends notifications.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AlarmOptions {
-    /// How often everything is judged.
+    /// The interval between evaluations.
     pub evaluate_every: Duration,
-    /// How long a rule must not hold before its alarm is over.
+    /// How long a rule's condition must be false before its alarm recovers.
     pub recover_after: Duration,
-    /// How often a target is told again of what stays raised; zero is once.
+    /// The interval between reminders for an alarm that stays raised. Zero disables reminders.
     pub repeat_every: Millis,
-    /// Rules that are not judged.
+    /// The disabled rules.
     pub off: BTreeSet<AlarmRule>,
-    /// What is not as [`default_severity`] says.
+    /// Overrides of [`default_severity`].
     pub severities: BTreeMap<AlarmRule, AlarmSeverity>,
-    /// Who is told of a rule; a rule that is not here is told to all.
+    /// The targets of each rule. A rule without an entry notifies all targets.
     pub routes: BTreeMap<AlarmRule, BTreeSet<AlarmTarget>>,
     pub thresholds: Thresholds,
     pub webhooks: Vec<WebhookOptions>,
-    /// How long a webhook may take to answer.
+    /// How long a webhook may take to respond.
     pub webhook_timeout: Duration,
     pub mail: Option<MailOptions>,
 }
 
-/// Where each rule begins to hold.
+/// The thresholds at which the rules raise alarms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Thresholds {
     pub no_tasktracker_after: Duration,
     pub backlog_age_max: Millis,
     pub backlog_count_max: u64,
-    /// How long a backlog must be too large.
+    /// How long a backlog must stay at or above `backlog_count_max`.
     pub backlog_count_after: Duration,
     pub failure_percent: u64,
     pub failure_min_finished: u64,
@@ -43,7 +44,7 @@ pub struct Thresholds {
     pub dead_run_window: Duration,
     pub cron_lateness_max: Millis,
     pub tasktracker_offline_after: Millis,
-    /// A TaskTracker that stays away for this long is missed no more.
+    /// The alarm for a TaskTracker ends once it has been offline for this long.
     pub tasktracker_missed_for: Millis,
     pub jobtracker_down_after: Millis,
     pub clock_skew_max: Millis,
@@ -51,7 +52,7 @@ pub struct Thresholds {
     pub feedback_percent: u64,
     pub token_expiry_within: Millis,
     pub open_files_percent: u64,
-    /// Zero: three quarters of the machine's.
+    /// In bytes. Zero means 75% of the host's memory.
     pub memory_max: u64,
 }
 
@@ -60,13 +61,13 @@ pub struct Thresholds {
 pub struct WebhookOptions {
     pub name: AlarmTarget,
     pub url: String,
-    /// Holds the secret by which bodies are signed.
+    /// The file with the secret that signs request bodies.
     pub secret_file: Option<PathBuf>,
-    /// Who listens there, if it is a chat.
+    /// The kind of chat bot behind the URL, if it is one.
     pub robot: Option<ChatRobot>,
 }
 
-/// A robot that tells a group what is posted to it.
+/// A bot that posts messages to a group chat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChatRobot {
     DingTalk,
@@ -82,23 +83,23 @@ impl FromStr for ChatRobot {
             "dingtalk" => Ok(ChatRobot::DingTalk),
             "feishu" | "lark" => Ok(ChatRobot::Feishu),
             "wecom" => Ok(ChatRobot::WeCom),
-            _ => Err(format!("has the chat {text:?}; give dingtalk, feishu or wecom")),
+            _ => Err(format!("unknown chat service {text:?}; expected dingtalk, feishu or wecom")),
         }
     }
 }
 
-/// How mails go out.
+/// The settings for sending email.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MailOptions {
     pub host: String,
     pub port: u16,
     pub security: MailSecurity,
-    /// Empty sends without a login.
+    /// The SMTP user name. If it is empty, email is sent without authentication.
     pub user: String,
     pub password_file: PathBuf,
     pub from: String,
     pub to: Vec<String>,
-    /// What comes within this time goes into one mail.
+    /// Notifications within this time are combined into one email.
     pub batch: Duration,
     pub timeout: Duration,
 }
@@ -106,14 +107,14 @@ pub struct MailOptions {
 /// How the connection to the mail server is protected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MailSecurity {
-    /// Begins in plain text and must become TLS.
+    /// The connection starts in plain text and must be upgraded to TLS.
     StartTls,
     /// TLS from the first byte.
     Tls,
     Plain,
 }
 
-/// The name of the target that gets mails.
+/// The name of the email target.
 pub const MAIL_TARGET: &str = "mail";
 
 impl Default for AlarmOptions {
@@ -158,7 +159,8 @@ impl Default for Thresholds {
     }
 }
 
-/// Critical is what keeps jobs from running, or a failure away from that.
+/// Returns a rule's default severity. A rule is critical if its condition stops jobs from running, or would
+/// after one more failure.
 pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
     match rule {
         AlarmRule::NoTaskTracker
@@ -189,18 +191,18 @@ impl AlarmOptions {
         self.severities.get(&rule).copied().unwrap_or(default_severity(rule))
     }
 
-    /// Whether this target is told of this rule.
+    /// Returns whether `target` receives notifications for `rule`.
     pub fn hears(&self, target: &AlarmTarget, rule: AlarmRule) -> bool {
         self.routes.get(&rule).is_none_or(|targets| targets.contains(target))
     }
 
-    /// Everybody who is told of anything.
+    /// Returns the names of all configured targets.
     pub fn targets(&self) -> Vec<AlarmTarget> {
         let mail = self.mail.iter().map(|_| mail_target());
         self.webhooks.iter().map(|webhook| webhook.name.clone()).chain(mail).collect()
     }
 
-    /// How long a rule must hold before its alarm is raised.
+    /// Returns how long a rule's condition must be true before its alarm is raised.
     pub(super) fn hold(&self, rule: AlarmRule) -> Duration {
         match rule {
             AlarmRule::NoTaskTracker => self.thresholds.no_tasktracker_after,
@@ -222,7 +224,8 @@ impl AlarmOptions {
         }
     }
 
-    /// How far back a rule looks; a node that has not watched for as long cannot say that it is over.
+    /// Returns the length of a rule's sliding window. A node cannot recover the alarm until it has been
+    /// observing for that long.
     pub(super) fn window(&self, rule: AlarmRule) -> Duration {
         match rule {
             AlarmRule::FailureRatio => self.thresholds.failure_window,
@@ -246,5 +249,5 @@ impl AlarmOptions {
 }
 
 pub(super) fn mail_target() -> AlarmTarget {
-    AlarmTarget::new(MAIL_TARGET).expect("it is printable")
+    AlarmTarget::new(MAIL_TARGET).expect("the mail target name is valid")
 }

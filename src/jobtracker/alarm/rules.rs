@@ -1,7 +1,7 @@
-//! The rules: which numbers are bad, and what to say about them. Pure.
+//! The alarm rules: compares readings with thresholds and writes the alarm texts. Pure.
 //!
-//! An alarm that stands ends only when its value is well below the threshold ([`Level::Near`] keeps it), so that a value
-//! that wavers about the threshold is one alarm and not many.
+//! The rules use hysteresis. A raised alarm recovers only when its value is well below the threshold (see
+//! [`FindingLevel::Near`]), so a value that oscillates around the threshold causes one alarm instead of many.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,44 +12,47 @@ use super::options::AlarmOptions;
 use crate::domain::{AlarmRule, AlarmSubject, Millis, NodeGroup};
 use crate::machine::alarm::AlarmReading;
 
-/// What is wrong when not one clock differs from the others, but the time that they gave to the log from them.
+/// The subject of a `clock_skew` alarm when cluster time is ahead of the clocks, as opposed to one clock
+/// differing from the others.
 const CLUSTER_TIME: &str = "cluster time";
-/// An alarm ends below this part of its threshold.
+/// An alarm recovers when its value falls below this percentage of the threshold.
 const NEAR_PERCENT: i64 = 80;
 /// The alarm outlasts the token, since a recovery at the moment of expiry would be misleading.
 const TOKEN_EXPIRED_FOR_MAX: Millis = Millis::from_secs(24 * 3600);
 
-/// What happened within each rule's window.
+/// The runs that finished within the windows of the `failure_ratio` and `dead_run` rules.
 #[derive(Debug, Default)]
 pub(super) struct Lately {
     pub(super) failures: BTreeMap<NodeGroup, Finished>,
     pub(super) deaths: BTreeMap<NodeGroup, Finished>,
 }
 
-/// What one node knows of itself.
+/// The readings that a node takes of itself.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Local {
     pub(super) node: String,
-    /// How long it has known no leader, or no majority if it leads; none if it is part of no cluster.
+    /// How long the node has been without a leader or, if it is the leader, without a majority. `None` if it
+    /// belongs to no cluster.
     pub(super) leaderless: Option<Duration>,
-    /// How much of the disk is free, and whether that is too little.
+    /// The free disk space and the required minimum, in percent.
     pub(super) disk: Option<(u64, u64)>,
-    /// Files that are open, and how many may be.
+    /// The number of open files and the limit.
     pub(super) files: Option<(u64, u64)>,
-    /// Bytes that are taken, and how many the machine has.
+    /// The bytes of memory that the process uses and that the host has.
     pub(super) memory: Option<(u64, u64)>,
-    /// What is open to strangers: see [`NodeOptions::open_ports`](crate::jobtracker::NodeOptions::open_ports).
+    /// Descriptions of the unprotected ports; see
+    /// [`NodeOptions::open_ports`](crate::jobtracker::NodeOptions::open_ports).
     pub(super) open_ports: Vec<&'static str>,
 }
 
-/// What is found, by rules that are on.
+/// Collects the findings of the enabled rules.
 struct Findings<'a> {
     options: &'a AlarmOptions,
     found: Vec<Finding>,
 }
 
 impl Findings<'_> {
-    /// What is bad at `threshold` and beyond.
+    /// Adds a finding if `value` has reached `threshold` or is close to it.
     fn above(&mut self, rule: AlarmRule, subject: &str, (value, threshold): (i64, i64), text: String) {
         let level = match () {
             () if value >= threshold => Level::Bad,
@@ -70,7 +73,7 @@ impl Findings<'_> {
     }
 }
 
-/// What the leader finds.
+/// Evaluates the cluster-wide rules, which only the leader does.
 pub(super) fn of_the_cluster(numbers: &Numbers, lately: &Lately, options: &AlarmOptions) -> Vec<Finding> {
     let mut findings = Findings { options, found: Vec::new() };
     for (group, backlog) in &numbers.groups {
@@ -91,19 +94,30 @@ fn backlog_rules(findings: &mut Findings<'_>, numbers: &Numbers, group: &NodeGro
     let (late_max, name) = (limits.cron_lateness_max, group.as_str());
     let count = integer(backlog.count as u64);
     if numbers.online.get(group).copied().unwrap_or_default() == 0 {
-        let text = format!("{count} runs are ready and no TaskTracker of node group {name} is online");
+        let text = format!("node group {name} has {count} ready runs and no TaskTracker online; start or reconnect one");
         findings.add(AlarmRule::NoTaskTracker, name, Level::Bad, (count, 1), text);
     }
-    let text = format!("{count} runs are ready in node group {name}");
+    let text = format!("node group {name} has {count} ready runs (threshold: {count_max}); add TaskTrackers or \
+     raise their concurrency");
     findings.above(AlarmRule::BacklogCount, name, (count, integer(count_max)), text);
     if let Some(oldest) = backlog.oldest {
         let age = numbers.now.since(oldest);
-        let text = format!("the oldest of {count} ready runs of node group {name} waits for {}", shown(age));
+        let text = format!(
+            "the oldest of {count} ready runs in node group {name} has waited {} (threshold: {}); \
+             check that the group is not paused and has free TaskTrackers for the job's kind",
+            shown(age),
+            shown(age_max)
+        );
         findings.above(AlarmRule::BacklogAge, name, (ms(age), ms(age_max)), text);
     }
     if let Some((run, due)) = backlog.late {
         let late = numbers.now.since(due);
-        let text = format!("run {run} of node group {name} was due {} ago and has not started", shown(late));
+        let text = format!(
+            "run {run} in node group {name} was due {} ago and has not started (threshold: {}); \
+             check that the group is not paused and has free TaskTrackers",
+            shown(late),
+            shown(late_max)
+        );
         findings.above(AlarmRule::CronLateness, name, (ms(late), ms(late_max)), text);
     }
 }
@@ -118,7 +132,8 @@ fn failures(findings: &mut Findings<'_>, groups: &BTreeMap<NodeGroup, Finished>)
             continue;
         }
         let is = (u128::from(bad) * 100 / u128::from(all)) as u64;
-        let text = format!("{bad} of the {all} runs of node group {group} that finished lately failed");
+        let text = format!("{bad} of {all} recently finished runs in node group {group} failed ({is}%, threshold: \
+         {percent}%); check the job logs");
         let numbers = (integer(is), integer(percent));
         findings.above(AlarmRule::FailureRatio, group.as_str(), numbers, text);
     }
@@ -127,8 +142,9 @@ fn failures(findings: &mut Findings<'_>, groups: &BTreeMap<NodeGroup, Finished>)
 fn deaths(findings: &mut Findings<'_>, groups: &BTreeMap<NodeGroup, Finished>) {
     for (group, finished) in groups.iter().filter(|(_, finished)| finished.dead > 0) {
         let text = match finished.dead {
-            1 => format!("1 run of node group {group} is dead: no retries or reclaims are left"),
-            dead => format!("{dead} runs of node group {group} are dead: no retries or reclaims are left"),
+            1 => format!("1 run in node group {group} is dead (no retries or reclaims left); check its job log"),
+            dead => format!("{dead} runs in node group {group} are dead (no retries or reclaims left); check \
+             their job logs"),
         };
         let numbers = (integer(finished.dead), 1);
         findings.add(AlarmRule::DeadRun, group.as_str(), Level::Bad, numbers, text);
@@ -141,7 +157,12 @@ fn tasktrackers(findings: &mut Findings<'_>, numbers: &Numbers) {
     for (group, who, since) in &numbers.silent {
         let away = numbers.now.since(*since);
         if away >= after && away < missed_for {
-            let text = format!("TaskTracker {who} of node group {group} fell silent {} ago", shown(away));
+            let text = format!(
+                "TaskTracker {who} in node group {group} has been offline for {} (threshold: {}); \
+                 check its process and network",
+                shown(away),
+                shown(after)
+            );
             let subject = format!("{group}/{who}");
             let numbers = (ms(away), ms(after));
             findings.add(AlarmRule::TaskTrackerOffline, &subject, Level::Bad, numbers, text);
@@ -155,20 +176,30 @@ fn jobtrackers(findings: &mut Findings<'_>, numbers: &Numbers) {
     for (name, silence) in &numbers.silences {
         let silence = Millis::from(*silence);
         if silence >= down {
-            let text = format!("JobTracker {name} has not answered the leader for {}", shown(silence));
+            let text = format!(
+                "JobTracker {name} has not responded to the leader for {} (threshold: {}); \
+                 check its process and network",
+                shown(silence),
+                shown(down)
+            );
             findings.add(AlarmRule::JobTrackerDown, name, Level::Bad, (ms(silence), ms(down)), text);
         }
     }
     for (name, skew) in &numbers.skews {
-        let text = format!("the clock of JobTracker {name} is {skew} ms from the majority's");
+        let text = format!(
+            "the clock of JobTracker {name} differs from the majority by {skew} ms (limit: {} ms); \
+             check time synchronization (NTP) on its host",
+            ms(skew_max)
+        );
         let is = skew.unsigned_abs();
-        // The bound itself is still right.
+        // A skew that equals the limit is still acceptable.
         findings.above(AlarmRule::ClockSkew, name, (integer(is), ms(skew_max).saturating_add(1)), text);
     }
     if let Some(ahead) = numbers.stands_for {
         let text = format!(
-            "the time of the cluster is {} ahead of the clocks, since most of them were: what waits for a time waits until they show {}; \
-             `raftsman job trigger` runs a job now",
+            "cluster time is {} ahead of the clocks, because a majority of them was set ahead \
+             earlier; scheduled runs are delayed until the clocks reach {}; use `raftsman job \
+             trigger` to run a job now",
             shown(ahead),
             numbers.now
         );
@@ -181,7 +212,8 @@ fn feedback(findings: &mut Findings<'_>, numbers: &Numbers) {
     for (group, (kept, most)) in numbers.feedback.iter().filter(|(_, (kept, _))| *kept > 0) {
         let percent = u128::from(*kept) * 100 / u128::from((*most).max(1));
         let percent = i64::try_from(percent).unwrap_or(i64::MAX);
-        let text = format!("{kept} of at most {most} feedback are kept for JobClients of group {group}");
+        let text = format!("JobClient group {group} has {kept} undelivered feedback items, {percent}% of the \
+         limit of {most} (threshold: {threshold}%); check its JobClients and dead letters");
         findings.above(AlarmRule::FeedbackBacklog, group.as_str(), (percent, threshold), text);
     }
 }
@@ -202,32 +234,45 @@ fn tokens(findings: &mut Findings<'_>, numbers: &Numbers) {
     }
 }
 
-/// What a node finds about itself.
+/// Evaluates the rules that each node checks for itself.
 pub(super) fn of_this_node(local: &Local, options: &AlarmOptions) -> Vec<Finding> {
     let mut findings = Findings { options, found: Vec::new() };
     let (limits, node) = (&options.thresholds, local.node.as_str());
     if let Some(leaderless) = local.leaderless.map(Millis::from)
         && leaderless >= limits.no_leader_after
     {
-        let text = format!("JobTracker {node} has known no leader with a majority for {}", shown(leaderless));
+        let text = format!(
+            "JobTracker {node} has had no leader with a majority for {} (threshold: {}); \
+             check that a majority of the JobTrackers is running and reachable",
+            shown(leaderless),
+            shown(limits.no_leader_after)
+        );
         let numbers = (ms(leaderless), ms(limits.no_leader_after));
         findings.add(AlarmRule::NoLeader, node, Level::Bad, numbers, text);
     }
     if let Some((free, least)) = local.disk
         && free < least
     {
-        let text = format!("{free} % of the disk of JobTracker {node} are free: submits are refused");
+        let text = format!("JobTracker {node} has {free}% free disk space (minimum: {least}%), so submissions are \
+         rejected; free up space or enlarge the disk");
         findings.add(AlarmRule::DiskLow, node, Level::Bad, (integer(free), integer(least)), text);
     }
     if let Some((open, most)) = local.files.filter(|(_, most)| *most > 0) {
         let percent = integer((u128::from(open) * 100 / u128::from(most)) as u64);
-        let text = format!("JobTracker {node} has {open} of {most} files and connections open");
         let threshold = integer(limits.open_files_percent);
+        let text = format!(
+            "JobTracker {node} has {open} of {most} files and connections open \
+             ({percent}%, threshold: {threshold}%); raise its open file limit (`ulimit -n`)"
+        );
         findings.above(AlarmRule::OpenFiles, node, (percent, threshold), text);
     }
     if let Some((taken, machine)) = local.memory {
         let most = if limits.memory_max == 0 { machine / 4 * 3 } else { limits.memory_max };
-        let text = format!("JobTracker {node} takes {} MiB of memory", taken >> 20);
+        let text = format!(
+            "JobTracker {node} uses {} MiB of memory (threshold: {} MiB); reduce the backlog or add memory",
+            taken >> 20,
+            most >> 20
+        );
         if most > 0 {
             findings.above(AlarmRule::Memory, node, (integer(taken), integer(most)), text);
         }
@@ -248,7 +293,7 @@ fn ms(span: Millis) -> i64 {
     integer(span.get())
 }
 
-/// For people: seconds are enough.
+/// Formats a duration for an alarm text, rounded down to a single unit.
 fn shown(span: Millis) -> String {
     let seconds = span.get() / 1000;
     match seconds {

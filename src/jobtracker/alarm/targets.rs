@@ -1,6 +1,6 @@
-//! The targets, each with a task of its own: it looks for what it has not been told, sends it, and writes down what was
-//! sent. The rows are the queue, so nothing is lost in one; a target that does not answer is tried again with growing
-//! pauses and holds up no other.
+//! Delivers alarm notifications. Each target has its own task, which finds pending notifications, sends them
+//! and records the delivery. The alarm rows serve as the queue, so no notification is lost in memory. A
+//! failing target is retried with exponential backoff and does not delay the others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,15 +17,16 @@ use crate::machine::command::{AlarmTold, AlarmsTold};
 use crate::machine::limits::ALARM_CHANGES_MAX;
 use crate::machine::{BaseError, Command};
 
-/// How often a target looks although nothing has changed: a silence may be over, or a repetition due.
+/// How often a target checks for work without being woken, because a silence may have expired or a reminder
+/// may be due.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// How long after a failure it is tried again, at first and at most.
+/// The first and the maximum retry delay after a failure.
 const RETRY_FIRST: Duration = Duration::from_secs(1);
 const RETRY_LAST: Duration = Duration::from_secs(300);
-/// How long it may take to write down what was sent; else it is sent again.
+/// The timeout for recording a delivery. If it expires, the notification may be sent again.
 const WRITE_WITHIN: Duration = Duration::from_secs(5);
 
-/// Somebody who is told.
+/// A destination for notifications: a webhook or the email recipients.
 #[derive(Debug)]
 pub(super) struct Target {
     name: AlarmTarget,
@@ -46,10 +47,10 @@ struct State {
     error: Option<String>,
 }
 
-/// Why a test notification did not arrive.
+/// The reason why a test notification was not delivered.
 #[derive(Debug, thiserror::Error)]
 pub enum TestError {
-    #[error("there is no target of this name; {0}")]
+    #[error("unknown alarm target; {0}")]
     Unknown(String),
     #[error("{0:#}")]
     Failed(anyhow::Error),
@@ -87,7 +88,8 @@ async fn run(tracker: JobTracker, target: Arc<Target>) {
                 pause(failures)
             }
         };
-        // News do not hurry a target that fails: it would be hammered in the very storm that it cannot take.
+        // New alarms do not cut a failing target's backoff short. Otherwise an alarm storm would flood a
+        // target that is already overloaded.
         let woken = async {
             match failures {
                 0 => drop(news.changed().await),
@@ -107,7 +109,7 @@ fn pause(failures: u32) -> Duration {
 }
 
 impl Target {
-    /// Tells everything that is owed.
+    /// Sends all pending notifications.
     async fn tell(&self, tracker: &JobTracker) -> anyhow::Result<()> {
         let mut owed = self.owed(tracker)?;
         if owed.is_empty() {
@@ -122,7 +124,7 @@ impl Target {
                 }
             }
             Way::Mail(options) => {
-                // An outage is many alarms within a few seconds, and one mail.
+                // An outage raises many alarms within seconds, so wait and send them in one email.
                 tokio::select! {
                     () = tracker.stopping().cancelled() => return Ok(()),
                     () = tokio::time::sleep(options.batch) => {}
@@ -138,7 +140,8 @@ impl Target {
         Ok(())
     }
 
-    /// What this target is to be told: alarms of the cluster by the leader, alarms of a node by that node.
+    /// Returns this target's pending notifications. The leader sends cluster alarms, and each node sends its
+    /// local alarms.
     fn owed(&self, tracker: &JobTracker) -> Result<Vec<Notice>, BaseError> {
         let (now, options) = (tracker.now(), &tracker.options().alarms);
         let (mut alarms, silences) = tracker.look(|machine| JobTracker::alarms_of(machine.tables(), now))?;
@@ -156,7 +159,7 @@ impl Target {
         Ok(owed.take(ALARM_CHANGES_MAX).collect())
     }
 
-    /// Writes down what was sent. Until that is done it may be sent again.
+    /// Records that the notifications were delivered. Until the record is committed, they may be sent again.
     async fn sent(&self, tracker: &JobTracker, notices: Vec<Notice>) -> anyhow::Result<()> {
         {
             let mut state = self.state.lock();
@@ -194,9 +197,9 @@ impl Target {
     fn failed(&self, error: &str) {
         let mut state = self.state.lock();
         state.failed += 1;
-        // Once for each trouble, not for each try.
+        // Log each distinct error once instead of on every attempt.
         if state.error.as_deref() != Some(error) {
-            tracing::warn!(target_name = %self.name, error, "a target of alarms cannot be told; it is tried again");
+            tracing::warn!(target_name = %self.name, error, "failed to notify an alarm target; retrying");
         }
         state.error = Some(error.to_owned());
     }
@@ -229,18 +232,18 @@ fn teller(tracker: &JobTracker) -> Teller {
 }
 
 impl JobTracker {
-    /// Sends a test notification from this node, at once.
+    /// Sends a test notification from this node immediately.
     ///
     /// # Errors
-    /// If there is no such target, or it was not reached.
+    /// Fails if the target is unknown or the delivery fails.
     pub async fn test_alarm_target(&self, name: &str) -> Result<(), TestError> {
         let targets = &self.alarms().targets;
         match targets.iter().find(|target| target.name.as_str() == name) {
             Some(target) => target.test(self).await.map_err(TestError::Failed),
-            None if targets.is_empty() => Err(TestError::Unknown("none is configured".into())),
+            None if targets.is_empty() => Err(TestError::Unknown("no targets are configured".into())),
             None => {
                 let names: Vec<&str> = targets.iter().map(|target| target.name.as_str()).collect();
-                Err(TestError::Unknown(format!("there are {}", names.join(", "))))
+                Err(TestError::Unknown(format!("the configured targets are {}", names.join(", "))))
             }
         }
     }

@@ -11,7 +11,8 @@ pub(super) struct ExpiringToken {
     pub(super) expires: Timestamp,
 }
 
-/// Empty until the upgrade is finished: older nodes cannot read this alarm in the log.
+/// Returns the used tokens that have an expiry time. The list is empty until the upgrade is finished, because
+/// older nodes cannot read this alarm in the log.
 pub(super) fn expiring(machine: &Machine) -> Vec<ExpiringToken> {
     if machine.feature_level() < level::EXTENSIONS {
         return Vec::new();

@@ -1,4 +1,4 @@
-//! Alarms as they are shown and told: those of the tables and those of this node alike.
+//! Read-only views of replicated and local alarms, silences and targets, for the API and for notifications.
 
 use std::ops::Bound;
 
@@ -14,23 +14,23 @@ use crate::machine::{self, BaseError, Key};
 pub struct AlarmView {
     pub rule: AlarmRule,
     pub subject: AlarmSubject,
-    /// Only this node knows it.
+    /// Whether the alarm exists only in this node's memory.
     pub local: bool,
     pub row: AlarmRow,
-    /// Nobody is told of it until then.
+    /// No notifications are sent for the alarm until this time.
     pub silenced_until: Option<Timestamp>,
 }
 
-/// Who silenced what until when.
+/// A silence, which suppresses notifications for a rule until a given time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SilenceView {
     pub rule: AlarmRule,
-    /// None for all subjects of the rule.
+    /// `None` covers all subjects of the rule.
     pub subject: Option<AlarmSubject>,
     pub row: SilenceRow,
 }
 
-/// How a target fares on this node.
+/// A target's delivery statistics on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetView {
     pub name: AlarmTarget,
@@ -38,7 +38,7 @@ pub struct TargetView {
     pub kind: &'static str,
     pub sent: u64,
     pub failed: u64,
-    /// Why the last try failed; none if it did not.
+    /// The error of the last attempt, or `None` if it succeeded.
     pub error: Option<String>,
 }
 
@@ -66,7 +66,7 @@ fn silences(tables: &machine::Rows<'_>, now: Timestamp) -> Result<Vec<SilenceVie
     Ok(silences)
 }
 
-/// Until when the silences cover it.
+/// Returns the latest end time of the silences that cover the alarm.
 fn silenced_until(silences: &[SilenceView], rule: AlarmRule, subject: &AlarmSubject) -> Option<Timestamp> {
     let covers = |silence: &&SilenceView| {
         silence.rule == rule && silence.subject.as_ref().is_none_or(|of| of == subject)
@@ -82,10 +82,10 @@ fn views(rows: Rows, local: bool, silences: &[SilenceView]) -> impl Iterator<Ite
 }
 
 impl JobTracker {
-    /// The alarms of the tables, by rule and subject, and what is silenced now.
+    /// Returns the replicated alarms, ordered by rule and subject, and the silences that are in effect.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the disk cannot be read.
     pub fn alarms_of(
         tables: &machine::Rows<'_>,
         now: Timestamp,
@@ -95,16 +95,17 @@ impl JobTracker {
         Ok((alarms, silences))
     }
 
-    /// The alarms that only this node knows.
+    /// Returns the alarms that exist only on this node.
     pub fn local_alarms(&self, silences: &[SilenceView]) -> Vec<AlarmView> {
         views(self.alarms().local.lock().clone(), true, silences).collect()
     }
 
-    /// How many alarms of each rule are raised: of the cluster if this node leads, and of this node.
+    /// Counts the raised alarms per rule: the local ones, plus the replicated ones if this node is the
+    /// leader.
     pub fn raised_alarms(&self) -> Vec<(AlarmRule, usize)> {
         let mut all = self.alarms().local.lock().clone();
         if self.leader().is_some() {
-            // A disk that fails here fails the next entry too, and that ends the node.
+            // A disk failure here also fails the next log entry, which stops the node.
             all.extend(self.look(|machine| rows(machine.tables())).unwrap_or_default());
         }
         let raised = |rule: AlarmRule| {
@@ -115,7 +116,7 @@ impl JobTracker {
         AlarmRule::ALL.iter().copied().map(raised).collect()
     }
 
-    /// How the targets fare on this node; only what this node told or tried counts.
+    /// Returns the statistics of each target. They cover only deliveries that this node attempted.
     #[cfg(feature = "server")]
     pub fn alarm_targets(&self) -> Vec<TargetView> {
         self.alarms().targets.iter().map(|target| target.view()).collect()

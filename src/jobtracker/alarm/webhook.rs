@@ -1,5 +1,5 @@
-//! A webhook: one POST for each piece of news, signed if there is a secret. Any answer but 2xx is a failure; of a chat's robot also
-//! one that says so.
+//! Sends each notification to a webhook as one POST request, signed if a secret is configured. Any status
+//! other than 2xx is a failure, and so is a chat bot's response that contains an error code.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,27 +15,27 @@ use super::{WebhookOptions, chat};
 use crate::domain::{Clock as _, SystemClock};
 use crate::http_client::{Proxies, Trust, client};
 
-/// Holds `sha256=` and the HMAC of the body in hexadecimal.
+/// The header that holds `sha256=` followed by the hexadecimal HMAC of the body.
 const SIGNATURE: &str = "x-raftsman-signature";
 
-/// Posts one piece of news.
+/// Posts one notification.
 ///
 /// # Errors
-/// If it was surely or possibly not taken.
+/// Fails unless the receiver confirms that it accepted the notification.
 pub(super) async fn post(options: &WebhookOptions, within: Duration, news: News) -> anyhow::Result<()> {
-    let url: Url = options.url.parse().context("the URL cannot be read")?;
+    let url: Url = options.url.parse().context("invalid webhook URL")?;
     let client = client(&url, &Trust::System, Proxies::Never)?.timeout(within).build()?;
     let secret = options.secret_file.as_deref().map(secret).transpose()?;
     let request = if let Some(robot) = options.robot {
         let (url, body) = chat::message(robot, url, secret.as_deref(), SystemClock.wall(), news.text);
         client.post(url).body(body.to_string())
     } else {
-        let body = serde_json::to_vec(&news.body).context("the body cannot be written")?;
+        let body = serde_json::to_vec(&news.body).context("cannot serialize the webhook body")?;
         let signature = secret.map(|secret| signature(&secret, &body));
         let request = client.post(url).body(body);
         signature.into_iter().fold(request, |request, signature| request.header(SIGNATURE, signature))
     };
-    // The URL may hold a token of its own, so it is not told.
+    // The URL may contain a token, so it is removed from errors.
     let answer = request.header(CONTENT_TYPE, "application/json").send().await;
     let answer = answer.map_err(|error| anyhow!(error.without_url()))?;
     let status = answer.status();
@@ -47,14 +47,14 @@ pub(super) async fn post(options: &WebhookOptions, within: Duration, news: News)
         return Ok(());
     }
     let not_followed = if status.is_redirection() { "; redirects are not followed" } else { "" };
-    Err(anyhow!("it answered {status}{not_followed}"))
+    Err(anyhow!("the webhook responded with {status}{not_followed}"))
 }
 
 fn secret(file: &Path) -> anyhow::Result<Vec<u8>> {
     let secret =
-        std::fs::read(file).with_context(|| format!("the secret in {} cannot be read", file.display()))?;
+        std::fs::read(file).with_context(|| format!("cannot read the webhook secret file {}", file.display()))?;
     let secret = secret.trim_ascii();
-    anyhow::ensure!(!secret.is_empty(), "the secret in {} is empty", file.display());
+    anyhow::ensure!(!secret.is_empty(), "the webhook secret file {} is empty", file.display());
     Ok(secret.to_vec())
 }
 
@@ -87,7 +87,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("secret");
         let problem = secret(&file).unwrap_err().to_string();
-        assert!(problem.contains("cannot be read"), "{problem}");
+        assert!(problem.contains("cannot read"), "{problem}");
         std::fs::write(&file, "s3cret\n").unwrap();
         assert_eq!(secret(&file).unwrap(), b"s3cret");
         std::fs::write(&file, "\n").unwrap();

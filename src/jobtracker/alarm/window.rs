@@ -1,4 +1,5 @@
-//! What finished lately: every node samples the counters, leader or not, so that the next leader knows how it was.
+//! A sliding window over the counters of finished runs. Followers take samples too, so that a new leader
+//! already has the history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -6,10 +7,10 @@ use std::time::{Duration, Instant};
 use super::numbers::Finished;
 use crate::domain::NodeGroup;
 
-/// Samples of the longest window.
+/// The approximate number of samples that cover the longest window.
 const SAMPLES_MAX: u32 = 60;
 
-/// The counters of all groups, now and then.
+/// Periodic samples of the counters of all node groups.
 #[derive(Debug)]
 pub(super) struct Window {
     longest: Duration,
@@ -21,7 +22,7 @@ impl Window {
         Window { longest, samples: VecDeque::new() }
     }
 
-    /// Takes the counters in; samples that are too old, or too close to each other, are dropped.
+    /// Adds a sample, and drops samples that are too old or too close together.
     pub(super) fn sample(&mut self, now: Instant, groups: BTreeMap<NodeGroup, Finished>) {
         let age = |at: Instant| now.saturating_duration_since(at);
         while self.samples.len() > 1 && age(self.samples[1].0) >= self.longest {
@@ -37,11 +38,12 @@ impl Window {
         self.samples.push_back((now, groups));
     }
 
-    /// What finished in each group within `span`, or since the first sample.
+    /// Returns how many runs finished in each group during the last `duration`, or since the first sample if
+    /// that is more recent.
     pub(super) fn within(&self, span: Duration) -> BTreeMap<NodeGroup, Finished> {
         let Some((now, newest)) = self.samples.back() else { return BTreeMap::new() };
         let old = self.samples.iter().rev().find(|(at, _)| now.saturating_duration_since(*at) >= span);
-        let (_, oldest) = old.or_else(|| self.samples.front()).expect("there is a newest one");
+        let (_, oldest) = old.or_else(|| self.samples.front()).expect("there is at least one sample");
         let since = |(group, now): (&NodeGroup, &Finished)| {
             let before = oldest.get(group).copied().unwrap_or_default();
             let finished = Finished {
@@ -69,7 +71,7 @@ mod tests {
 
     #[test]
     fn only_what_finished_within_the_window_counts() {
-        #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+        #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary starting point")]
         let start = Instant::now();
         let mut window = Window::new(Duration::from_secs(600));
         let seconds = Duration::from_secs;
@@ -84,7 +86,7 @@ mod tests {
 
     #[test]
     fn a_group_that_was_not_there_began_with_nothing() {
-        #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+        #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary starting point")]
         let start = Instant::now();
         let mut window = Window::new(Duration::from_secs(600));
         assert!(window.within(Duration::from_secs(600)).is_empty());

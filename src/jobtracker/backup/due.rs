@@ -1,4 +1,5 @@
-//! What of a saved snapshot is of the past by now: for a look before anything is restored.
+//! Lists the work in a snapshot file that is overdue by now, so that an operator can review it before a
+//! restore.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -7,23 +8,23 @@ use super::file::{FileError, FileReader, Rows, Summary};
 use crate::domain::Timestamp;
 use crate::machine::{Overdue, Was};
 
-/// One thing that was under way, or has fallen due since.
+/// A run or schedule that was in flight when the snapshot was saved, or has become due since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Due {
-    /// The run, or the job of a schedule.
+    /// The run id, or the job id for a schedule.
     pub id: String,
     pub node_group: String,
     pub due: Timestamp,
     pub was: Was,
 }
 
-/// How many there are, by what they were.
+/// The number of overdue items, by their state in the snapshot.
 pub type DueCounts = BTreeMap<Was, u64>;
 
-/// Reads a whole file, checks it, and tells all that is due at `now`.
+/// Reads and verifies a whole snapshot file, and calls `report` for each item that is due at `now`.
 ///
 /// # Errors
-/// If it is not whole.
+/// Fails if the file is incomplete or corrupt.
 pub fn due(
     file: impl Read,
     now: Timestamp,

@@ -1,12 +1,12 @@
-//! The format of a saved snapshot, which every later release reads.
+//! The snapshot file format, which every later release must be able to read.
 //!
 //! ```text
 //! raftsman snapshot 1 by 0.1.0\n     the format, and the release that wrote it
 //! part*                              kind, length, CRC-32 of both and the body, body
 //! ```
-//! The first part says where the snapshot is from, the last one what is in it, with a SHA-256 over everything before it. Those
-//! between hold rows in the order of their keys, deflated. Numbers are big endian. Nothing follows the last part, so a file that
-//! was cut is seen.
+//! The first part describes the snapshot's origin. The last part lists its content and holds a SHA-256 of
+//! everything before it. The parts in between hold deflate-compressed rows in key order. Numbers are
+//! big-endian. The last part marks the end of the file, so truncation is detected.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 
@@ -22,11 +22,11 @@ use crate::machine::{BaseError, Inventory, RawRow, Tally};
 /// The format that this release writes, and the newest that it reads.
 pub(super) const FORMAT: u32 = 1;
 const MAGIC: &str = "raftsman snapshot ";
-/// The first line is no longer.
+/// The maximum length of the first line.
 const LINE_BYTES_MAX: u64 = 100;
-/// So many bytes of rows make a part; one larger row has one alone.
+/// A part is written once its rows reach this size. Rows are never split, so a part can be larger.
 const PART_BYTES: usize = 1 << 20;
-/// What a part may claim, before and after it is inflated: a row has at most about 20 MiB.
+/// The maximum size of a part, both compressed and uncompressed. A row has at most about 20 MiB.
 const PART_BYTES_MAX: u32 = 64 << 20;
 
 mod kind {
@@ -35,56 +35,57 @@ mod kind {
     pub(super) const END: u8 = b'E';
 }
 
-/// Why a file is no snapshot that can be used.
+/// The reason why a snapshot file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    #[error("it cannot be read: {0}")]
+    #[error("cannot read the file: {0}")]
     Io(#[from] io::Error),
-    #[error("it is empty")]
+    #[error("the file is empty")]
     Empty,
-    #[error("it is no snapshot of Raftsman")]
+    #[error("the file is not a Raftsman snapshot")]
     Foreign,
     #[error(
-        "it has format {format}, written by release {by}; this release reads up to {FORMAT}: use that one or a newer one"
+        "the file has format {format}, but this release reads only up to format {FORMAT}; use \
+         release {by} or newer"
     )]
     Newer { format: u32, by: String },
-    #[error("it is cut off after part {0}")]
+    #[error("the file is truncated after part {0}")]
     Cut(u64),
     #[error("part {part} is damaged: {problem}")]
     Damaged { part: u64, problem: String },
-    #[error("its checksum over the whole is wrong, though each part is right")]
+    #[error("the file checksum does not match, although each part is intact")]
     Whole,
-    #[error("something follows its end")]
+    #[error("the file has trailing data after the last part")]
     Trailing,
 }
 
-/// Where a snapshot is from.
+/// The origin of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     pub cluster_id: String,
     /// The name of the JobTracker that saved it.
     pub node: String,
-    /// The last entry of the log that is in it.
+    /// The index of the last log entry that the snapshot includes.
     pub index: u64,
     pub term: u64,
     /// The cluster's time at that entry.
     pub time: Timestamp,
     pub feature_level: u32,
-    /// Of the tables after that entry, as `cluster digest` shows it.
+    /// The digest of the tables after that entry, as `cluster digest` shows it.
     pub digest: String,
 }
 
-/// What a snapshot has, as its last part says.
+/// The last part of a snapshot file, which describes its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
-    /// Parts with rows.
+    /// The number of parts that hold rows.
     pub parts: u64,
     pub inventory: Inventory,
-    /// Over the file up to the last part.
+    /// The SHA-256 of the file up to the last part.
     pub sha256: String,
 }
 
-/// A file that was read to its end and found whole.
+/// A description of a snapshot file that was read completely and verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
     pub format: u32,
@@ -94,10 +95,10 @@ pub struct Summary {
     pub content: Content,
 }
 
-/// Reads a whole file and checks all of it, without a server.
+/// Reads and verifies a whole snapshot file, without a server.
 ///
 /// # Errors
-/// If it is not whole.
+/// Fails if the file is incomplete or corrupt.
 pub fn inspect(file: impl Read) -> Result<Summary, FileError> {
     let mut reader = FileReader::open(file)?;
     let mut tally = Tally::default();
@@ -129,11 +130,11 @@ impl<W: Write> FileWriter<W> {
         Ok(writer)
     }
 
-    /// Takes the next row in the order of the keys.
+    /// Appends a row. Rows must be written in key order.
     pub(super) fn row(&mut self, key: &[u8], row: &[u8]) -> Result<(), BaseError> {
         self.tally.add(key, row)?;
         for part in [key, row] {
-            let length = u32::try_from(part.len()).map_err(|_| failed("a row has 4 GiB"))?;
+            let length = u32::try_from(part.len()).map_err(|_| failed("a row is 4 GiB or larger"))?;
             self.rows.extend_from_slice(&length.to_be_bytes());
             self.rows.extend_from_slice(part);
         }
@@ -193,7 +194,7 @@ pub(super) struct FileReader<R> {
 }
 
 impl<R: Read> FileReader<R> {
-    /// Reads where it is from.
+    /// Reads the first line and the header part.
     pub(super) fn open(input: R) -> Result<FileReader<R>, FileError> {
         let mut input = BufReader::with_capacity(256 << 10, input);
         let mut line = Vec::new();
@@ -209,16 +210,16 @@ impl<R: Read> FileReader<R> {
         let mut reader = FileReader { input, sha, format, release, head: None, content: None, parts: 0 };
         match reader.next()? {
             (kind::HEAD, body) => reader.head = Some(reader.parsed(&body)?),
-            _ => return Err(reader.damaged("it is of another kind")),
+            _ => return Err(reader.damaged("expected a header part")),
         }
         Ok(reader)
     }
 
     pub(super) fn head(&self) -> &Head {
-        self.head.as_ref().expect("it was read when the file was opened")
+        self.head.as_ref().expect("`open` has read the header")
     }
 
-    /// The rows of the next part; none once the end was read, and all of it is right.
+    /// Returns the rows of the next part, or `None` once the last part has been read and the file verified.
     pub(super) fn part(&mut self) -> Result<Option<Vec<u8>>, FileError> {
         let before = self.sha.clone();
         match self.next()? {
@@ -241,17 +242,17 @@ impl<R: Read> FileReader<R> {
                 self.content = Some(content);
                 Ok(None)
             }
-            _ => Err(self.damaged("it is of another kind")),
+            _ => Err(self.damaged("unexpected part type")),
         }
     }
 
-    /// What was found, after the end.
+    /// Returns the summary. The last part must have been read.
     pub(super) fn summary(self) -> Summary {
         Summary {
             format: self.format,
             release: self.release,
-            head: self.head.expect("it was read when the file was opened"),
-            content: self.content.expect("the end was read"),
+            head: self.head.expect("`open` has read the header"),
+            content: self.content.expect("the last part has been read"),
         }
     }
 
@@ -264,16 +265,16 @@ impl<R: Read> FileReader<R> {
         self.exactly(&mut head)?;
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]);
         if length > PART_BYTES_MAX {
-            return Err(self.damaged(format!("it claims {length} bytes")));
+            return Err(self.damaged(format!("its declared length of {length} bytes exceeds the limit of {PART_BYTES_MAX}")));
         }
-        // Grows with what is there, not with what is claimed.
+        // Let the buffer grow with the data that is read, because the declared length cannot be trusted.
         let mut body = Vec::new();
         self.input.by_ref().take(length.into()).read_to_end(&mut body)?;
         if body.len() < length as usize {
             return Err(FileError::Cut(self.parts));
         }
         if part_head(head[0], length, &body) != head {
-            return Err(self.damaged("its checksum is wrong"));
+            return Err(self.damaged("checksum mismatch"));
         }
         self.sha.update(head);
         self.sha.update(&body);
@@ -306,7 +307,7 @@ impl<'a> Iterator for Rows<'a> {
         if row.is_none() {
             self.0 = &[];
         }
-        Some(row.ok_or("a row goes beyond its end"))
+        Some(row.ok_or("a row extends past the end of the part"))
     }
 }
 
@@ -319,7 +320,7 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// All rows of a file, for whoever has found it whole before.
+/// Iterates over all rows of a file that the caller has already verified.
 pub(super) fn all_rows<R: Read>(
     mut reader: FileReader<R>,
 ) -> impl Iterator<Item = Result<RawRow, BaseError>> {
@@ -377,23 +378,23 @@ mod tests {
     }
 
     fn written(rows: usize, bytes: usize) -> Vec<u8> {
-        let mut writer = FileWriter::begin(Vec::new(), &head()).expect("memory takes it");
+        let mut writer = FileWriter::begin(Vec::new(), &head()).expect("writing to memory cannot fail");
         for row in 0..rows {
-            writer.row(&[3, row as u8], &vec![row as u8; bytes]).expect("memory takes it");
+            writer.row(&[3, row as u8], &vec![row as u8; bytes]).expect("writing to memory cannot fail");
         }
-        writer.end().expect("memory takes it")
+        writer.end().expect("writing to memory cannot fail")
     }
 
     #[test]
     fn what_is_written_is_read_back() {
         let file = written(9, 300_000);
-        let found = inspect(&file[..]).expect("it is whole");
+        let found = inspect(&file[..]).expect("the file is intact");
         assert_eq!((found.format, found.head, found.content.parts), (FORMAT, head(), 3));
         assert_eq!(found.content.inventory.rows(), 9);
-        let rows = all_rows(FileReader::open(&file[..]).expect("it is whole"));
-        let rows: Vec<RawRow> = rows.collect::<Result<_, _>>().expect("it is whole");
+        let rows = all_rows(FileReader::open(&file[..]).expect("the file is intact"));
+        let rows: Vec<RawRow> = rows.collect::<Result<_, _>>().expect("the file is intact");
         assert!(rows.len() == 9 && rows[8] == (vec![3, 8], vec![8; 300_000]));
-        assert_eq!(inspect(&written(0, 0)[..]).expect("no rows are few").content.inventory.rows(), 0);
+        assert_eq!(inspect(&written(0, 0)[..]).expect("a snapshot without rows is valid").content.inventory.rows(), 0);
     }
 
     #[test]
@@ -412,15 +413,15 @@ mod tests {
         let whole = written(1, 300);
         let newer = b"raftsman snapshot 7 by 2.3.0\nsomething else".to_vec();
         let longer = [&whole[..], b"x"].concat();
-        let refused = |bytes: &[u8]| inspect(bytes).expect_err("it is none").to_string();
+        let refused = |bytes: &[u8]| inspect(bytes).expect_err("the file is invalid").to_string();
         let cut = &whole[..whole.len() - 1];
         let told: Vec<String> = [b"", &b"PK\x03\x04"[..], &newer, cut, &longer].map(refused).into();
         expect_test::expect![[r#"
-            it is empty
-            it is no snapshot of Raftsman
-            it has format 7, written by release 2.3.0; this release reads up to 1: use that one or a newer one
-            it is cut off after part 1
-            something follows its end"#]]
+            the file is empty
+            the file is not a Raftsman snapshot
+            the file has format 7, but this release reads only up to format 1; use release 2.3.0 or newer
+            the file is truncated after part 1
+            the file has trailing data after the last part"#]]
         .assert_eq(&told.join("\n"));
     }
 }

@@ -1,5 +1,5 @@
-//! A cluster's tables in a file, and back: saved from a running JobTracker, looked into without one, restored into a new
-//! cluster; and what can be done with the data directory of a node that is stopped.
+//! Backup and disaster recovery: saves a snapshot file from a running JobTracker, inspects it offline and
+//! restores it into a new cluster. Also checks and recovers the data directory of a stopped node.
 
 mod due;
 mod file;

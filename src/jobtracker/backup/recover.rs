@@ -1,4 +1,4 @@
-//! The way on when the disks of a majority are gone: a node that is left begins a new cluster with what it has.
+//! Recovers from the loss of a majority's disks: a surviving node starts a new cluster from its own data.
 
 use std::net::ToSocketAddrs;
 use std::path::Path;
@@ -13,47 +13,47 @@ use crate::machine::IdFloor;
 use crate::store::anew::{AnewError, KnownCluster, StoppedNode};
 use crate::store::blocking;
 
-/// How long another node may take to take a connection.
+/// The timeout for connecting to another node.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
-/// Why the node is as it was.
+/// The reason why a recovery did not take place.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
     #[error(transparent)]
     Disk(#[from] AnewError),
     #[error(
-        "{answer} of the other voters of cluster {cluster_id} answer at their addresses ({names}): with this node they are a \
-         majority, so nothing is lost; start it as it was"
+        "{answer} other voters of cluster {cluster_id} are reachable ({names}) and form a \
+         majority with this node, so no recovery is needed; start this node normally"
     )]
     MajorityLives { answer: usize, cluster_id: String, names: String },
 }
 
-/// A stopped node that may begin a new cluster.
+/// A stopped node from which a new cluster can be started.
 #[derive(Debug)]
 pub struct Recovery {
     node: StoppedNode,
     known: KnownCluster,
 }
 
-/// What is given up by it, for whoever has to agree.
+/// The consequences of a recovery, for the operator to confirm.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lost {
     /// The old cluster.
     pub cluster_id: String,
-    /// The node that goes on.
+    /// The surviving node.
     pub node: String,
     /// The voters that must never start again.
     pub others: Vec<String>,
-    /// Entries after this one are gone, if there were any.
+    /// Any log entries after this index are lost.
     pub last_index: u64,
     pub time: Timestamp,
 }
 
 impl Recovery {
-    /// Looks at a stopped node, and at whether the others are really gone.
+    /// Opens a stopped node and checks that the other voters are really unreachable.
     ///
     /// # Errors
-    /// If its disk cannot be read, or a majority can still be had.
+    /// Fails if the disk cannot be read or a majority is still available.
     pub async fn of(dir: &Path) -> Result<Recovery, RecoverError> {
         let node = StoppedNode::open_or_salvage(dir).await?;
         let known = node.cluster()?;
@@ -61,7 +61,7 @@ impl Recovery {
         let asked =
             others.map(async |(_, other)| answers(&other.peer_addr).await.then(|| other.name.clone()));
         let names: Vec<String> = join_all(asked).await.into_iter().flatten().collect();
-        // A damaged node is part of no majority.
+        // A damaged node does not count towards a majority.
         let alive = names.len() + usize::from(node.damage().is_none());
         if names.is_empty() || alive * 2 <= known.voters.len() {
             return Ok(Recovery { node, known });
@@ -70,7 +70,7 @@ impl Recovery {
         Err(RecoverError::MajorityLives { answer, cluster_id: known.cluster_id, names })
     }
 
-    /// The damage, if the node has only what was still readable of its files.
+    /// Describes the damage, if only a part of the node's files could be salvaged.
     pub fn damage(&self) -> Option<&str> {
         self.node.damage()
     }
@@ -87,16 +87,16 @@ impl Recovery {
         }
     }
 
-    /// Makes it the first node of a new cluster; gives the cluster's id.
+    /// Makes the node the first member of a new cluster and returns that cluster's id.
     ///
     /// # Errors
-    /// If the disk fails. It may be tried again.
+    /// Fails on a disk error. The recovery can then be retried.
     pub async fn begin(self, floor: impl Into<IdFloor>) -> Result<String, RecoverError> {
         Ok(self.node.begin_anew(floor.into()).await?.cluster_id)
     }
 }
 
-/// Whether anybody takes connections there.
+/// Returns whether `address` accepts TCP connections.
 async fn answers(address: &str) -> bool {
     let address = address.to_owned();
     let found = blocking(move || address.to_socket_addrs().map(Vec::from_iter)).await;

@@ -1,4 +1,4 @@
-//! A saved snapshot becomes the data directory of a node that begins a new cluster with it.
+//! Restores a snapshot file into the data directory of a node, which then starts a new cluster.
 
 use std::fs::File;
 use std::path::Path;
@@ -10,29 +10,31 @@ use crate::machine::{IdFloor, Missed, Restore};
 use crate::store::Node;
 use crate::store::anew::{self, AnewError};
 
-/// Why nothing was restored: the data directory is as it was.
+/// The reason why a restore failed. The data directory is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     #[error("the snapshot cannot be used: {0}")]
     File(#[from] FileError),
-    #[error("the snapshot has feature level {is}; this release knows up to {NEWEST}: use the newer release")]
+    #[error("the snapshot has feature level {is}, but this release supports only up to {NEWEST}; use a \
+     newer release")]
     Level { is: u32 },
     #[error(transparent)]
     Disk(#[from] AnewError),
 }
 
-/// What was restored.
+/// The ids that a successful restore assigned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restored {
-    /// Of the new cluster.
+    /// The id of the new cluster.
     pub cluster_id: String,
     pub node_id: String,
 }
 
-/// Restores `file`, of which `found` was read before, into the empty data directory of a node with these options.
+/// Restores `file` into the empty data directory in `options`. `summary` is the result of inspecting the file
+/// earlier.
 ///
 /// # Errors
-/// If the directory is not empty, or a disk fails.
+/// Fails if the snapshot cannot be used, the directory is not empty, or a disk fails.
 pub async fn restore(
     file: &Path,
     found: &Summary,
@@ -56,7 +58,8 @@ pub async fn restore(
     Ok(Restored { cluster_id: begun.cluster_id, node_id: begun.node_id.to_string() })
 }
 
-/// As its options say; what they leave open, the node writes down itself once it runs.
+/// Builds the member record from the options. The node fills in any address that they leave open once it
+/// runs.
 fn node(options: &NodeOptions) -> Node {
     let told = |advertised: &Option<String>, listens: &String| advertised.as_ref().unwrap_or(listens).clone();
     Node {

@@ -1,7 +1,7 @@
-//! The tables of a running JobTracker as the bytes of a file, while it serves on.
+//! Streams the tables of a running JobTracker as a snapshot file, while the node continues to serve requests.
 //!
-//! They are read from a copy on the same disk by a thread that gives way to all others. The reader sets the pace; one that takes
-//! nothing for a minute is given up, since the copy holds room on the disk.
+//! A low-priority thread reads the tables from a copy on the same disk. The reader applies backpressure. The
+//! save is aborted if the reader stalls for a minute, because the copy occupies disk space.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -17,33 +17,33 @@ use crate::machine::row::Row;
 use crate::machine::{Key, codec};
 use crate::store::{StateCopy, thread_giving_way};
 
-/// How much is handed over at a time, and how much may wait for the reader.
+/// The size of a chunk, and the number of chunks that may be queued for the reader.
 const CHUNK_BYTES: usize = 256 << 10;
 const CHUNKS_MAX: usize = 8;
 const READER_SILENT_MAX: Duration = Duration::from_secs(60);
-/// Consensus' own marks come first, and are not of the tables.
+/// Keys below this one hold Raft metadata, which is not part of the tables.
 const FIRST: &[u8] = &[2];
 const END: &[u8] = &[u8::MAX];
 
-/// Why nothing is saved.
+/// The reason why a snapshot could not be saved.
 #[derive(Debug, thiserror::Error)]
 pub enum SaveError {
     #[error("another snapshot is being saved from this JobTracker")]
     Busy,
-    #[error("this JobTracker belongs to no cluster")]
+    #[error("this JobTracker does not belong to a cluster")]
     NoCluster,
-    #[error("the disk failed: {0}")]
+    #[error("disk error: {0}")]
     Io(#[from] io::Error),
 }
 
-/// The file's bytes; an error is the last of them.
+/// The stream of the file's bytes. An error ends it.
 pub type Chunks = mpsc::Receiver<Result<Bytes, SaveError>>;
 
 impl JobTracker {
-    /// Everything that was applied here when it was asked for, or more.
+    /// Starts saving a snapshot that includes at least every entry that this node has applied so far.
     ///
     /// # Errors
-    /// If somebody else saves it just now, or the disk fails.
+    /// Fails if another save is in progress or the disk fails.
     pub async fn save_snapshot(&self) -> Result<Chunks, SaveError> {
         let cluster_id = self.raft().identity().cluster().ok_or(SaveError::NoCluster)?;
         let copy = self.copy_state().await?.ok_or(SaveError::Busy)?;
@@ -54,8 +54,8 @@ impl JobTracker {
             let out =
                 ChunkWriter { sender: sender.clone(), runtime: runtime.clone(), chunk: BytesMut::new() };
             if let Err(error) = head.and_then(|head| write(copy, &head, out)) {
-                tracing::info!(%error, "a snapshot was not saved to its end");
-                // Whoever has gone wants no reason.
+                tracing::info!(%error, "snapshot save aborted");
+                // If the reader has disconnected, it does not need the error.
                 let _ = runtime
                     .block_on(async { timeout(READER_SILENT_MAX, sender.send(Err(error.into()))).await });
             }
@@ -83,12 +83,13 @@ fn head(copy: &StateCopy, cluster_id: String, node: String) -> io::Result<Head> 
 fn write(copy: StateCopy, head: &Head, out: ChunkWriter) -> io::Result<()> {
     let mut file = FileWriter::begin(out, head)?;
     copy.rows().each(FIRST, END, &mut |key, row| file.row(key, row)).map_err(io::Error::other)?;
-    // Whoever has the whole file may ask for the next one.
+    // Release the copy first, so that a reader that has received the whole file can start another save
+    // immediately.
     drop(copy);
     file.end().map(drop)
 }
 
-/// Hands over chunks, and waits for the reader.
+/// Sends chunks to the reader and blocks while the queue is full.
 struct ChunkWriter {
     sender: mpsc::Sender<Result<Bytes, SaveError>>,
     runtime: Handle,
@@ -110,11 +111,11 @@ impl Write for ChunkWriter {
             return Ok(());
         }
         let sending = self.sender.send(Ok(self.chunk.split().freeze()));
-        // Only within the runtime there is a clock for it.
+        // The timeout must be created inside the runtime, which provides its timer.
         match self.runtime.block_on(async { timeout(READER_SILENT_MAX, sending).await }) {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(io::Error::other("its reader has gone")),
-            Err(_) => Err(io::Error::other("its reader took nothing for a minute")),
+            Ok(Err(_)) => Err(io::Error::other("the reader disconnected")),
+            Err(_) => Err(io::Error::other("the reader stalled for a minute")),
         }
     }
 }

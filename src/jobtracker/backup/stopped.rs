@@ -1,4 +1,4 @@
-//! What is wrong with the data directory of a stopped node, if anything: `raftsman doctor --data-dir`.
+//! Checks the data directory of a stopped node, for `raftsman doctor --data-dir`.
 
 use std::path::Path;
 
@@ -7,13 +7,13 @@ use crate::machine::BaseError;
 use crate::store::anew::{AnewError, StoppedNode};
 use crate::store::{DataDirError, DiskSpace};
 
-/// Why there is nothing to look at.
+/// The reason why a data directory cannot be checked.
 #[derive(Debug, thiserror::Error)]
 pub enum LookError {
-    /// It is no data directory, or is not stopped.
+    /// The path is not a data directory, or its node is still running.
     #[error(transparent)]
     Directory(DataDirError),
-    /// A start would have to repair it, or would fail.
+    /// The directory is damaged, so starting the node would require a repair or would fail.
     #[error("{0}")]
     Damaged(AnewError),
 }
@@ -27,31 +27,32 @@ impl From<AnewError> for LookError {
     }
 }
 
-/// A data directory that can be opened, so its format is known and its log has no hole and no damaged entry.
+/// A report on a data directory that could be opened. This implies a known format and a log without gaps or
+/// damaged entries.
 #[derive(Clone, Debug)]
 pub struct Stopped {
     pub node_id: String,
-    /// Empty before it belonged to one.
+    /// Empty if the node has not joined a cluster yet.
     pub cluster_id: String,
     pub feature_level: u32,
-    /// The first and the last entry that the log has.
+    /// The indexes of the first and the last log entry.
     pub log: Option<(u64, u64)>,
-    /// The last entry that is surely committed; what follows is of it.
+    /// The last entry that is known to be committed. The fields below describe the state at this index.
     pub index: u64,
     pub time: Timestamp,
-    /// As `cluster digest` shows it.
+    /// The digest of the tables, as `cluster digest` shows it.
     pub digest: String,
-    /// Broken promises of the tables, as people read them.
+    /// Human-readable descriptions of the invariants that the tables violate.
     pub violations: Vec<String>,
     /// Damage that lost nothing, because the directory has the same data elsewhere.
     pub damage: Vec<String>,
     pub disk: DiskSpace,
 }
 
-/// Looks through all of it; reads every row into memory.
+/// Checks the whole data directory. Reads every row into memory.
 ///
 /// # Errors
-/// If it cannot be opened, with what is wrong.
+/// Fails if the directory cannot be opened or read.
 pub async fn look_at_stopped(dir: &Path) -> Result<Stopped, LookError> {
     let node = StoppedNode::open(dir)?;
     let disk = node.data_dir().disk_space().map_err(AnewError::from)?;

@@ -1,4 +1,5 @@
-//! `[alarms]` and `[smtp]`: lists of `NAME=VALUE` become what the node is run with; what does not is told.
+//! Validates the `[alarms]` and `[smtp]` sections, including their `NAME=VALUE` lists, and converts them to
+//! `AlarmOptions`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -12,10 +13,10 @@ use crate::jobtracker::alarm::{
     AlarmOptions, ChatRobot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
 };
 
-/// Webhooks that one cluster may have.
+/// The maximum number of webhooks in a cluster.
 const WEBHOOKS_MAX: usize = 16;
 
-/// The settings as the node has them. What cannot be read was refused before.
+/// Converts the settings to options. Validation has already rejected invalid entries.
 pub(super) fn options(config: &Config) -> AlarmOptions {
     let set = &config.alarms;
     AlarmOptions {
@@ -92,7 +93,7 @@ fn mail(config: &Config) -> Option<MailOptions> {
     })
 }
 
-/// Every word of the lists that cannot be read.
+/// Returns a failed check for each invalid list entry.
 pub(super) fn wrong_words(config: &Config) -> Vec<Rule> {
     let set = &config.alarms;
     let mut rules = Vec::new();
@@ -126,7 +127,7 @@ pub(super) fn wrong_words(config: &Config) -> Vec<Rule> {
     let count = set.webhooks.len();
     tell(
         "alarms.webhooks",
-        (count > WEBHOOKS_MAX).then(|| format!("has {count} entries; at most {WEBHOOKS_MAX}")),
+        (count > WEBHOOKS_MAX).then(|| format!("has {count} entries; must be at most {WEBHOOKS_MAX}")),
     );
     rules
 }
@@ -136,9 +137,9 @@ fn robot(text: &str) -> Result<(AlarmTarget, ChatRobot), String> {
     Ok((name, robot.parse()?))
 }
 
-/// `NAME=VALUE`.
+/// Parses `NAME=VALUE`.
 fn named(text: &str) -> Result<(AlarmTarget, &str), String> {
-    let (name, value) = text.split_once('=').ok_or_else(|| format!("has {text:?}; give NAME=VALUE"))?;
+    let (name, value) = text.split_once('=').ok_or_else(|| format!("has {text:?}; expected NAME=VALUE"))?;
     let name = AlarmTarget::new(name.trim())
         .map_err(|error| format!("has {text:?}, whose name {}", error.problem))?;
     Ok((name, value.trim()))
@@ -148,15 +149,15 @@ fn webhook(text: &str, targets: &mut BTreeSet<AlarmTarget>) -> Result<(), String
     let (name, url) = named(text)?;
     let right = Url::parse(url).is_ok_and(|url| ["http", "https"].contains(&url.scheme()) && url.has_host());
     if !right {
-        return Err(format!("has {name}, which is no URL such as https://ops.example/hook"));
+        return Err(format!("webhook {name} has an invalid URL; expected a URL such as https://ops.example/hook"));
     }
     if name.as_str() == MAIL_TARGET || name.as_str().contains('+') {
-        return Err(format!("has {name}; give it a name without `+` that is not `{MAIL_TARGET}`"));
+        return Err(format!("invalid webhook name {name}; a name must not be `{MAIL_TARGET}` or contain `+`"));
     }
     if targets.insert(name.clone()) {
         Ok(())
     } else {
-        Err(format!("has {name} twice; give each a name of its own"))
+        Err(format!("duplicate webhook name {name}; each name must be unique"))
     }
 }
 
@@ -166,12 +167,12 @@ fn known(name: &AlarmTarget, targets: &BTreeSet<AlarmTarget>) -> Result<(), Stri
     if targets.contains(name) {
         Ok(())
     } else {
-        Err(format!("names {name}, which is no target; there are: {all}"))
+        Err(format!("unknown target {name}; configured targets: {all}"))
     }
 }
 
 fn of_rule(text: &str) -> Result<(AlarmRule, &str), String> {
-    let (rule, value) = text.split_once('=').ok_or_else(|| format!("has {text:?}; give RULE=VALUE"))?;
+    let (rule, value) = text.split_once('=').ok_or_else(|| format!("has {text:?}; expected RULE=VALUE"))?;
     Ok((rule.trim().parse::<AlarmRule>().map_err(|error| error.problem)?, value.trim()))
 }
 

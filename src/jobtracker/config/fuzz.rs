@@ -1,4 +1,5 @@
-//! A configuration file of any bytes: refused with reasons, or settings that are the same when they are written down.
+//! Fuzz target for the configuration file. Any input must either be rejected with a reason or yield settings
+//! that survive a round trip through TOML.
 
 use super::layers::from_text;
 use super::{Loaded, resolve};
@@ -6,7 +7,7 @@ use super::{Loaded, resolve};
 pub(crate) fn config(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let Some(loaded) = load(text) else { return };
-    let again = load(&written(&loaded)).expect("what is effective can be written into a file");
+    let again = load(&written(&loaded)).expect("the effective settings form a valid file");
     assert_eq!(again.config, loaded.config, "{text:?}");
 }
 
@@ -14,13 +15,13 @@ fn load(text: &str) -> Option<Loaded> {
     match from_text("raftsman.toml", text).and_then(|file| resolve(vec![file])) {
         Ok(loaded) => Some(loaded),
         Err(error) => {
-            assert!(!error.to_string().is_empty(), "refused without a reason");
+            assert!(!error.to_string().is_empty(), "rejected without a reason");
             None
         }
     }
 }
 
-/// All settings as a file.
+/// Formats all settings as a TOML file.
 fn written(loaded: &Loaded) -> String {
     let line = |setting: super::Effective| format!("{} = {}\n", setting.key, setting.value);
     loaded.effective().into_iter().map(line).collect()

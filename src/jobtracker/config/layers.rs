@@ -1,8 +1,9 @@
-//! Where values come from: the file, then the environment, then flags; the later layer wins, value by value.
+//! Reads settings from the file, the environment and flags. For each key, a later source overrides an earlier
+//! one.
 //!
-//! The `config` crate merges; each value carries its origin along, so that `config show --effective` can tell it. Only
-//! environment names with `__` count, because a Kubernetes Service called `raftsman` puts names such as
-//! `RAFTSMAN_SERVICE_HOST` into every container.
+//! The `config` crate does the merging. Each value carries its origin for `config show --effective`. Only
+//! environment variables that contain `__` are settings, because a Kubernetes Service called `raftsman`
+//! injects variables such as `RAFTSMAN_SERVICE_HOST` into every container.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,38 +15,39 @@ use toml::de::{DeTable, DeValue};
 use super::ConfigError;
 
 const PREFIX: &str = "RAFTSMAN_";
-/// Deeper than any setting.
+/// The maximum nesting depth of TOML tables, which is more than any setting needs.
 const DEPTH_MAX: usize = 4;
 
-/// What a node is configured with, lowest layer first; the defaults lie below all.
+/// The sources of a node's configuration, in increasing order of precedence. All of them override the
+/// defaults.
 #[derive(Clone, Debug, Default)]
 pub struct Layers {
     /// The TOML file; it must exist.
     pub file: Option<PathBuf>,
-    /// The process's environment, or what a test says it is.
+    /// The environment of the process, or a substitute in tests.
     pub environment: BTreeMap<String, String>,
-    /// What the command line says.
+    /// The settings from the command line.
     pub flags: Vec<Flag>,
 }
 
-/// A setting that the command line gives.
+/// A setting from the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flag {
-    /// For the origin, such as `--data-dir`.
+    /// The flag that is shown as the value's origin, such as `--data-dir`.
     pub name: String,
-    /// Such as `node.data_dir`.
+    /// The setting's key, such as `node.data_dir`.
     pub key: String,
     pub value: String,
 }
 
-/// One value of one layer.
+/// A key and its value from one source.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Given {
     pub(super) key: String,
     pub(super) value: Value,
 }
 
-/// A layer in the words of the `config` crate.
+/// Adapts the values of one source to the `config` crate.
 #[derive(Clone, Debug)]
 struct Layer(Vec<Given>);
 
@@ -60,7 +62,7 @@ impl Source for Layer {
 }
 
 impl Layers {
-    /// Everything that was given, in the order of the layers.
+    /// Returns the values of each source, in increasing order of precedence.
     pub(super) fn given(&self) -> Result<Vec<Vec<Given>>, ConfigError> {
         let file = self.file.as_deref().map(from_file).transpose()?.unwrap_or_default();
         let flag = |flag: &Flag| given(flag.key.clone(), flag.value.clone(), format!("flag {}", flag.name));
@@ -68,7 +70,7 @@ impl Layers {
     }
 }
 
-/// The winning value of each key.
+/// Returns the value with the highest precedence for each key.
 pub(super) fn merge(layers: Vec<Vec<Given>>) -> Result<BTreeMap<String, Value>, ConfigError> {
     let keys: Vec<String> = layers.iter().flatten().map(|given| given.key.clone()).collect();
     let merged = layers
@@ -80,7 +82,7 @@ pub(super) fn merge(layers: Vec<Vec<Given>>) -> Result<BTreeMap<String, Value>, 
     Ok(found.collect())
 }
 
-/// `config` gives values without their origins, so the merged tree is walked here.
+/// Looks up `key` in the merged tree directly, because the getters of `config` drop the origin.
 fn find(tree: &Value, key: &str) -> Option<Value> {
     key.split('.').try_fold(tree, |at, part| table(at)?.get(part)).cloned()
 }
@@ -93,7 +95,7 @@ fn given(key: String, value: impl Into<ValueKind>, origin: String) -> Given {
     Given { key, value: Value::new(Some(&origin), value) }
 }
 
-/// `RAFTSMAN_RAFT__HEARTBEAT=100ms` gives `raft.heartbeat`.
+/// Maps variables to keys: `RAFTSMAN_RAFT__HEARTBEAT` becomes `raft.heartbeat`.
 fn from_environment(environment: &BTreeMap<String, String>) -> Vec<Given> {
     let settings = environment.iter().filter_map(|(name, value)| {
         let rest = name.strip_prefix(PREFIX)?;
@@ -109,7 +111,7 @@ fn from_file(path: &Path) -> Result<Vec<Given>, ConfigError> {
     from_text(&shown, &text)
 }
 
-/// What a file at `path` gives that says `text`.
+/// Parses `text` as a configuration file. `path` is used for origins and errors.
 pub(super) fn from_text(path: &str, text: &str) -> Result<Vec<Given>, ConfigError> {
     let document = DeTable::parse(text)
         .map_err(|error| ConfigError::Toml { path: path.to_owned(), problem: error.to_string() })?;

@@ -1,9 +1,10 @@
-//! What a JobTracker is told: sections of settings with their defaults, layered and checked before anything starts.
+//! Defines the settings of a JobTracker, and loads and validates them before the node starts.
 //!
-//! One list of settings makes the types, the defaults, the commented `raftsman.toml` and `docs/reference/configuration.md`. The
-//! layers: default < file < `RAFTSMAN_SECTION__KEY` < flag. An unknown key is an error; all violations are told at
-//! once, each with its key, where it came from, and what would be right. Not here: limits that change what `apply` does;
-//! they are replicated and change by a command (`machine::limits`).
+//! One list of settings generates the types, the defaults, the commented `raftsman.toml` and
+//! `docs/reference/configuration.md`. The precedence is default < file < `RAFTSMAN_SECTION__KEY` < flag. An
+//! unknown key is an error. All violations are reported together, each with its key, its origin and the valid
+//! values. Limits that affect `apply` are not settings: they are replicated and changed by a command
+//! (`machine::limits`).
 
 mod alarms;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -35,14 +36,14 @@ use crate::raft::RaftConfig;
 use crate::store::FlushPolicy;
 use crate::tls::{Files, Mode as TlsMode, Names};
 
-/// A section as the reference shows it.
+/// The name and description of a section, for the reference.
 struct SectionText {
     name: &'static str,
     about: &'static [&'static str],
     settings: &'static [SettingText],
 }
 
-/// A setting as the reference shows it.
+/// The name and description of a setting, for the reference.
 struct SettingText {
     name: &'static str,
     about: &'static [&'static str],
@@ -55,7 +56,7 @@ macro_rules! settings {
             $( $(#[doc = $about:literal])* $name:ident: $type:ty = $default:expr, )*
         }
     )*) => {
-        /// Everything that a JobTracker is told.
+        /// The complete configuration of a JobTracker.
         #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct Config {
             $( $(#[doc = $section_about])* pub $section: $Section, )*
@@ -84,7 +85,8 @@ macro_rules! settings {
         )*];
 
         impl Config {
-            /// The defaults with what was given on top; what cannot be read is told and stays at its default.
+            /// Applies the given values to the defaults. An invalid value is reported, and its setting keeps
+            /// the default.
             fn read(given: &BTreeMap<String, Value>, wrong: &mut Vec<FieldError>) -> Config {
                 let mut config = Config::default();
                 $( $( read_one(
@@ -96,7 +98,7 @@ macro_rules! settings {
                 config
             }
 
-            /// Every setting with its value as it stands in the file, in the order of the reference.
+            /// Returns every key with its value in TOML syntax, in the order of the reference.
             fn values(&self) -> Vec<(&'static str, String)> {
                 vec![$( $(
                     (concat!(stringify!($section), ".", stringify!($name)), self.$section.$name.toml()),
@@ -107,241 +109,291 @@ macro_rules! settings {
 }
 
 settings! {
-    /// Who this JobTracker is and whom it knows.
+    /// The identity of this JobTracker and the addresses of the initial members.
     [node] NodeSettings {
-        /// Its name, for people; empty takes the name of the host.
+        /// The human-readable name of this JobTracker. If empty, the host name is used.
         name: String = String::new(),
-        /// Where the log and the state live. A node is its directory: a wiped one is a new node without a vote.
+        /// The directory for the Raft log and the state. It also holds the node's identity: a node whose
+        /// directory is wiped becomes a new node without a vote.
         data_dir: PathBuf = PathBuf::from("/var/lib/raftsman"),
-        /// `host:port` at which the other JobTrackers reach this one; empty takes `listen.peer`.
+        /// The `host:port` at which other JobTrackers reach this one. If empty, `listen.peer` is used.
         advertise: String = String::new(),
-        /// `host:port` at which clients and TaskTrackers reach this one; empty takes `listen.client`.
+        /// The `host:port` at which clients and TaskTrackers reach this JobTracker. If empty, `listen.client`
+        /// is used.
         advertise_client: String = String::new(),
-        /// The `advertise` addresses of the first JobTrackers, this one included: the same list on each of them.
+        /// The `node.advertise` addresses of the initial JobTrackers, including this one. Use the same list
+        /// on each of them.
         join: Vec<String> = Vec::new(),
     }
 
-    /// Where it listens.
+    /// Listening addresses and connection limits.
     [listen] ListenSettings {
-        /// For clients, TaskTrackers, health and metrics.
+        /// The IP address and port for clients, TaskTrackers, health checks and metrics.
         client: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 5870)),
-        /// For the other JobTrackers.
+        /// The IP address and port for traffic between JobTrackers.
         peer: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 5871)),
-        /// Connections of clients and TaskTrackers at a time, or fewer if the process may not open as many files and some for itself.
-        /// Who comes when all are taken gets the place of one that has had no call for head_timeout, or waits for one.
+        /// The maximum number of open connections on the client port. The effective limit is lower if the
+        /// open file limit, minus a reserve for the node itself, is lower. At the limit, a new connection
+        /// evicts one that has been idle for `listen.head_timeout`, or waits until one can be evicted.
         connections_max: u64 = 20_000,
-        /// A connection that has not said what it wants by then is closed.
+        /// A connection is closed if it has not sent its request headers within this time.
         head_timeout: Millis = Millis::from_secs(10),
         /// A request fails if its body stalls for this long, or falls this far behind a rate of 1 KiB/s.
         body_timeout: Millis = Millis::from_secs(10),
-        /// Reverse proxies whose `X-Forwarded-For` header names the client, such as `["127.0.0.1", "10.0.0.0/8"]`. The login limit,
-        /// the audit and the logs then use the client's address.
+        /// The addresses or networks of reverse proxies whose `X-Forwarded-For` header is trusted, such as
+        /// `["127.0.0.1", "10.0.0.0/8"]`. The login rate limit, the audit log and the logs then use the
+        /// client's address instead of the proxy's.
         trusted_proxies: Vec<String> = Vec::new(),
-        /// Names by which browsers may reach the client port, such as that of a proxy, beside addresses, `localhost` and the names in [node]. Programs may use any name.
+        /// Additional host names under which browsers may reach the client port, such as the name of a proxy.
+        /// IP addresses, `localhost` and the names in the `[node]` section are always allowed. Clients other
+        /// than browsers may use any name.
         hosts: Vec<String> = Vec::new(),
-        /// Lets both listen beyond loopback although there is neither TLS nor authentication. Only in a closed network.
+        /// Allows the client and peer ports to listen on non-loopback addresses without TLS or
+        /// authentication. Use it only in a trusted network.
         insecure: bool = false,
     }
 
-    /// Consensus between the JobTrackers. The same on all of them.
+    /// Raft consensus between the JobTrackers. Use the same values on all of them.
     [raft] RaftSettings {
-        /// How often an idle leader says that it leads.
+        /// The interval between the heartbeats of an idle leader.
         heartbeat: Millis = Millis::new(100),
-        /// A follower that hears nothing for a random time between this and the next wants to lead. Round trips between
-        /// JobTrackers may take up to 45 % of it.
+        /// The lower bound of the randomized election timeout. A follower that receives nothing from the
+        /// leader for that timeout starts an election. Round trips between JobTrackers may take up to 45% of
+        /// this value.
         election_timeout_min: Millis = Millis::new(500),
-        /// See above; it is the leader's lease as well.
+        /// The upper bound of the randomized election timeout. It is also the duration of the leader's lease.
         election_timeout_max: Millis = Millis::new(1_000),
-        /// A survivor takes over from a leader whose process is gone, without waiting for the timers.
+        /// Enables fast failover: when the leader's process has exited, another JobTracker takes over without
+        /// waiting for the election timeout.
         hand_over: bool = true,
-        /// How long the next survivor waits for the one before it.
+        /// The delay between successive candidates in a fast failover. Each surviving JobTracker waits this
+        /// long for the previous one to take over.
         hand_over_step: Millis = Millis::new(50),
-        /// A snapshot after so many entries.
+        /// The number of log entries between Raft snapshots.
         snapshot_entries: u64 = 200_000,
-        /// A snapshot that is sent begins anew when it makes no progress for so long, or takes longer to install. Its size does not
-        /// matter.
+        /// A snapshot transfer restarts if it makes no progress for this long, or if installing the snapshot
+        /// takes longer than this. The total transfer time is not limited.
         snapshot_timeout: Millis = Millis::from_secs(600),
-        /// Entries that stay in the log although a snapshot has them, for followers that were briefly away; fewer where they
-        /// take more than 256 MiB.
+        /// The number of log entries to retain after a snapshot covers them, so that a follower can catch up
+        /// from the log after a short absence. Fewer are retained if they exceed 256 MiB.
         keep_entries: u64 = 50_000,
-        /// A learner that is further behind is not promoted.
+        /// The maximum number of log entries by which a learner may lag and still be promoted to a voter.
         promote_lag_max: u64 = 1_000,
-        /// A node with damaged files stops if no leader with a majority of the other voters calls it for this long. Keep it above
-        /// the time that a JobTracker takes to restart.
+        /// A node with damaged files stops if, for this long, it is not contacted by a leader that has a
+        /// majority of the other voters. Keep it above the time that a JobTracker takes to restart.
         repair_timeout: Millis = Millis::from_secs(60),
     }
 
-    /// How the state goes to disk. What was acknowledged is in the synced log, whatever stands here.
+    /// How the state is written to disk. These settings do not affect durability, because every acknowledged
+    /// change is in the synced Raft log.
     [storage] StorageSettings {
-        /// Changes gather in a layer in memory until it has this size...
+        /// The size at which the in-memory write buffer is sealed and a new one is started.
         layer_bytes: Size = Size::mib(16),
-        /// ...or this age, whichever comes first.
+        /// The age at which the in-memory write buffer is sealed, even if it has not reached
+        /// `storage.write_buffer_bytes`.
         layer_age: Millis = Millis::from_secs(2),
-        /// So many bytes of small layers make a flush begin; what is younger is applied again after a restart.
+        /// The total size of small sealed write buffers that triggers a flush to disk. Changes that are not
+        /// flushed yet are replayed from the Raft log after a restart.
         flush_bytes: Size = Size::mib(64),
     }
 
-    /// Patience with TaskTrackers. The same on all JobTrackers.
+    /// Timeouts for TaskTracker sessions and for shutdown. Use the same values on all JobTrackers.
     [scheduler] SchedulerSettings {
-        /// How often a TaskTracker says that it lives.
+        /// The interval between the heartbeats of a TaskTracker.
         session_heartbeat: Millis = Millis::from_secs(1),
-        /// A TaskTracker without an answered heartbeat for this long stops what it runs.
+        /// A TaskTracker stops its running jobs if none of its heartbeats has been acknowledged for this
+        /// long.
         stop_working_after: Millis = Millis::from_secs(7),
-        /// A TaskTracker that was silent for this long is offline, and what it ran becomes ready elsewhere.
+        /// A TaskTracker that has been silent for this long is marked offline, and its executions are
+        /// reclaimed so that they can run elsewhere.
         reclaim_after: Millis = Millis::from_secs(10),
-        /// How long a run may take to stop after it was asked; then it is killed.
+        /// How long a run may take to stop after it was asked to terminate. After that, it is killed.
         terminate_grace: Millis = Millis::from_secs(10),
-        /// How long a JobTracker that was told to stop waits for the answers to calls under way.
+        /// How long a JobTracker that is shutting down waits for in-flight requests to complete.
         drain_timeout: Millis = Millis::from_secs(25),
     }
 
-    /// What may wait and how full the disk may be. Retention and the like are replicated limits: `raftsman cluster limits` shows and changes them.
+    /// Limits on the admission queues and on disk usage. Retention and quotas are replicated cluster limits
+    /// instead; `raftsman cluster limits` shows and changes them.
     [limits] LimitSettings {
-        /// Bytes that may wait to be proposed: completions, heartbeats, time. Beyond it the streams of TaskTrackers are read no further.
+        /// The capacity of the admission queue for completions, heartbeats and time updates. While it is
+        /// full, the leader applies backpressure by not reading from TaskTracker streams.
         lane_drain_bytes: Size = Size::mib(256),
-        /// Bytes that may wait to be proposed: submits and cancels. Beyond it the answer is BUSY.
+        /// The capacity of the admission queue for requests such as submissions and cancellations. While it
+        /// is full, requests are rejected with `BUSY`.
         lane_request_bytes: Size = Size::mib(64),
-        /// Bytes that may wait to be proposed: lines of user code. Beyond it they are dropped and counted in the job log.
+        /// The capacity of the admission queue for log lines from job code. While it is full, lines are
+        /// dropped, and the job log records how many.
         lane_log_bytes: Size = Size::mib(8),
-        /// With less of the disk free, submits are refused while completions and cancels pass.
+        /// The minimum free disk space, in percent. Below it, submissions are rejected, while completions and
+        /// cancellations are still accepted. 0 disables the check.
         disk_free_min_percent: u64 = 10,
     }
 
-    /// What is an alarm and who is told: `raftsman help alarms`. The same on all JobTrackers, since whoever leads judges.
+    /// Alarm rules and notification targets; see `raftsman help alarms`. Use the same values on all
+    /// JobTrackers, because the current leader evaluates the rules with its own settings.
     [alarms] AlarmSettings {
-        /// Rules that are not judged, such as `backlog_count`.
+        /// The names of the rules to disable, such as `backlog_count`.
         off: Vec<String> = Vec::new(),
-        /// Severities that are not as in `raftsman help alarms`, each as `RULE=warning` or `RULE=critical`.
+        /// Overrides of the default severities in `raftsman help alarms`, each as `RULE=warning` or
+        /// `RULE=critical`.
         severities: Vec<String> = Vec::new(),
-        /// URLs that alarms are posted to, each as `NAME=https://...`.
+        /// The webhooks that receive alarm notifications, each as `NAME=https://...`.
         webhooks: Vec<String> = Vec::new(),
-        /// Files with the secrets by which the bodies are signed, each as `NAME=FILE`.
+        /// The files with the secrets that sign webhook requests, each as `NAME=FILE`. `NAME` refers to an
+        /// entry of `alarms.webhooks`.
         webhook_secrets: Vec<String> = Vec::new(),
-        /// Which of them are the group robots of a chat, each as `NAME=dingtalk`, `NAME=feishu` or `NAME=wecom`.
+        /// The entries of `alarms.webhooks` that are group chat bots, each as `NAME=dingtalk`, `NAME=feishu`
+        /// or `NAME=wecom`.
         webhook_chats: Vec<String> = Vec::new(),
-        /// How long a webhook may take to answer.
+        /// How long a webhook may take to respond before the attempt counts as failed.
         webhook_timeout: Millis = Millis::from_secs(10),
-        /// Who is told of a rule, each as `RULE=NAME+NAME`, or `RULE=` for nobody; `mail` is the target of [smtp]. A rule that is not here is told to all.
+        /// The targets to notify for a rule, each as `RULE=NAME+NAME`. `RULE=` notifies no target, and the
+        /// name `mail` refers to the recipients in `smtp.to`. A rule without an entry notifies all targets.
         routes: Vec<String> = Vec::new(),
-        /// How often a target is told again of what stays raised; 0ms is once.
+        /// The interval between reminders for an alarm that stays raised. `0ms` disables reminders.
         repeat_every: Millis = Millis::ZERO,
-        /// How often everything is judged.
+        /// The interval between evaluations of the alarm rules.
         evaluate_every: Millis = Millis::from_secs(5),
-        /// How long a rule must not hold before its alarm is over.
+        /// How long a rule's condition must be false before its alarm recovers.
         recover_after: Millis = Millis::from_secs(60),
-        /// no_tasktracker: how long a node group may have ready runs and no TaskTracker online.
+        /// Raises `no_tasktracker` when a node group has had ready runs but no online TaskTracker for this
+        /// long.
         no_tasktracker_after: Millis = Millis::from_secs(30),
-        /// backlog_age: how long a run may be ready.
+        /// Raises `backlog_age` when a run has been ready for this long without starting.
         backlog_age_max: Millis = Millis::from_secs(600),
-        /// backlog_count: how many runs of a node group may be ready...
+        /// Raises `backlog_count` when a node group has had at least this many ready runs for
+        /// `alarms.backlog_count_after`.
         backlog_count_max: u64 = 100_000,
-        /// ...for so long.
+        /// How long a node group must have at least `alarms.backlog_count_max` ready runs before
+        /// `backlog_count` is raised.
         backlog_count_after: Millis = Millis::from_secs(60),
-        /// failure_ratio: how many percent of the runs of a node group may fail...
+        /// Raises `failure_ratio` when at least this percentage of a node group's runs that finished within
+        /// `alarms.failure_window` are failed or dead.
         failure_percent: u64 = 80,
-        /// ...of at least so many that finished...
+        /// The minimum number of runs that must finish in a node group within `alarms.failure_window` for
+        /// `failure_ratio` to be evaluated.
         failure_min_finished: u64 = 20,
-        /// ...within this time.
+        /// The sliding window over which `failure_ratio` counts finished runs.
         failure_window: Millis = Millis::from_secs(300),
-        /// dead_run: how long a dead run is an alarm.
+        /// Raises `dead_run` while a node group has a run that became dead within this time.
         dead_run_window: Millis = Millis::from_secs(600),
-        /// cron_lateness: how long after its time an instant of a periodic job may start.
+        /// Raises `cron_lateness` when a ready run of a periodic job has not started this long after its
+        /// scheduled time.
         cron_lateness_max: Millis = Millis::from_secs(60),
-        /// tasktracker_offline: how long a TaskTracker that fell silent may be away.
+        /// Raises `tasktracker_offline` when a TaskTracker whose heartbeats stopped has been offline for this
+        /// long.
         tasktracker_offline_after: Millis = Millis::from_secs(30),
-        /// A TaskTracker that stays away for this long is missed no more.
+        /// Ends the `tasktracker_offline` alarm once the TaskTracker has been offline for this long, because
+        /// it is not expected to return.
         tasktracker_missed_for: Millis = Millis::from_secs(24 * 3600),
-        /// jobtracker_down: how long the leader may not hear another JobTracker.
+        /// Raises `jobtracker_down` when another JobTracker has not responded to the leader for this long.
         jobtracker_down_after: Millis = Millis::from_secs(10),
-        /// clock_skew: how far a JobTracker's clock may be from the majority's.
+        /// Raises `clock_skew` when a JobTracker's clock differs from the majority by more than this.
         clock_skew_max: Millis = Millis::new(500),
-        /// no_leader: how long a JobTracker may know no leader.
+        /// Raises `no_leader` when a JobTracker has had no leader with a majority for this long.
         no_leader_after: Millis = Millis::from_secs(10),
-        /// feedback_backlog: how many percent of the feedback that is kept for a group of JobClients may be there.
+        /// Raises `feedback_backlog` when the pending or dead-letter feedback of a JobClient group reaches
+        /// this percentage of the cluster limit `feedback_max`.
         feedback_percent: u64 = 80,
-        /// token_expiry: how long before a token expires the alarm is raised, if the token has been used.
+        /// Raises `token_expiry` this long before a token expires, if the token has ever been used.
         token_expiry_within: Millis = Millis::from_secs(7 * 24 * 3600),
-        /// open_files: how many percent of the files and connections that the process may open may be open.
+        /// Raises `open_files` when a JobTracker's open files and connections reach this percentage of its
+        /// open file limit.
         open_files_percent: u64 = 80,
-        /// memory: how much memory the process may take; 0B is three quarters of the machine's.
+        /// Raises `memory` when a JobTracker process uses this much memory. `0B` means 75% of the host's
+        /// memory.
         memory_max: Size = Size(0),
     }
 
-    /// The mail server for alarms; without a host no mail is sent.
+    /// The SMTP server for alarm notifications by email.
     [smtp] SmtpSettings {
-        /// Its name.
+        /// The host name of the SMTP server. If empty, no email is sent.
         host: String = String::new(),
-        /// Its port.
+        /// The TCP port of the SMTP server.
         port: u64 = 587,
-        /// starttls, tls from the first byte, or plain.
+        /// How the connection is encrypted: `starttls` (a required upgrade to TLS), `tls` (TLS from the first
+        /// byte) or `plain` (no encryption).
         security: SmtpSecurity = SmtpSecurity::StartTls,
-        /// For the login; empty sends without one.
+        /// The user name for SMTP authentication. If empty, email is sent without authentication.
         user: String = String::new(),
-        /// File with the password.
+        /// The file that holds the password for `smtp.user`.
         password_file: PathBuf = PathBuf::new(),
-        /// The sender, such as `Raftsman <raftsman@example.com>`.
+        /// The sender address, such as `Raftsman <raftsman@example.com>`.
         from: String = String::new(),
-        /// Who gets the mails.
+        /// The recipient addresses.
         to: Vec<String> = Vec::new(),
-        /// What comes within this time goes into one mail.
+        /// How long to collect notifications before sending them together in one email.
         batch: Millis = Millis::from_secs(30),
-        /// How long each step with the server may take.
+        /// The timeout for each step of the exchange with the SMTP server.
         timeout: Millis = Millis::from_secs(20),
     }
 
-    /// Encryption. A port that is `off` takes plain text and `require` TLS; `allow` and `prefer` take both. Other JobTrackers are
-    /// called in plain text by `off` and `allow`, in TLS by `require`, and by `prefer` in TLS if they speak it. So TLS is turned on
-    /// in three rolling restarts: `allow`, `prefer`, `require`. The files are read again when they change.
+    /// TLS for the client port and the peer port. In mode `off` a port accepts only plain text, in `require`
+    /// only TLS, and in `allow` and `prefer` both. Connections to other JobTrackers use plain text in `off`
+    /// and `allow`, TLS in `require`, and TLS if the peer supports it in `prefer`. To enable TLS in a running
+    /// cluster, do three rolling restarts: `allow`, `prefer`, `require`. The files are reloaded when they
+    /// change.
     [tls] TlsSettings {
-        /// The client port: off, allow, prefer or require.
+        /// The TLS mode of the client port: `off` (plain text only), `allow` or `prefer` (plain text and
+        /// TLS), or `require` (TLS only).
         client_mode: TlsMode = TlsMode::Off,
-        /// The peer port, with certificates on both sides: off, allow, prefer or require.
+        /// The mode of the peer port, which uses mutual TLS: `off` (plain text only), `allow` (accepts both,
+        /// connects in plain text), `prefer` (accepts both, tries TLS first) or `require` (TLS only).
         peer_mode: TlsMode = TlsMode::Off,
-        /// PEM file of the authorities that are trusted: on the peer port those of the other JobTrackers.
+        /// The PEM file of the trusted certificate authorities (CAs). The peer port uses it to verify the
+        /// other JobTrackers.
         ca_file: PathBuf = PathBuf::new(),
-        /// PEM file of this node's certificate, with those between it and the authority.
+        /// The PEM file of this node's certificate, followed by any intermediate certificates.
         cert_file: PathBuf = PathBuf::new(),
-        /// PEM file of this node's key, which not everybody may read.
+        /// The PEM file of this node's private key. It must not be world-readable.
         key_file: PathBuf = PathBuf::new(),
-        /// PEM file of the CAs for the peer port. Empty uses `tls.ca_file`.
+        /// The PEM file of the CAs for the peer port. If empty, `tls.ca_file` is used.
         peer_ca_file: PathBuf = PathBuf::new(),
-        /// PEM file of a separate certificate for the peer port, valid for serverAuth and clientAuth. Empty uses `tls.cert_file`.
+        /// The PEM file of a separate certificate for the peer port, valid for serverAuth and clientAuth. If
+        /// empty, `tls.cert_file` is used.
         peer_cert_file: PathBuf = PathBuf::new(),
-        /// PEM file of the key for `tls.peer_cert_file`.
+        /// The PEM file of the private key for `tls.peer_cert_file`. Set both or neither.
         peer_key_file: PathBuf = PathBuf::new(),
-        /// Who is a JobTracker: names that its certificate is for, such as `n1.example` or `*.jobs.example`. Empty takes the hosts of
-        /// `node.join`, `node.advertise` and the cluster's current members.
+        /// The certificate names that identify a peer as a JobTracker, such as `n1.example` or
+        /// `*.jobs.example`. If empty, the hosts of `node.join`, `node.advertise` and the cluster's current
+        /// members are used.
         peer_names: Vec<String> = Vec::new(),
     }
 
-    /// Who may call.
+    /// Authentication and authorization of callers.
     [auth] AuthSettings {
-        /// off, or token: every caller shows a token that has a role. `raftsman cluster init` prints the first one.
+        /// `off` disables authentication. With `token`, every caller must present an API token, which has a
+        /// role. `raftsman cluster init` prints the first token.
         mode: AuthMode = AuthMode::Off,
-        /// Whether `/metrics` is there without a token.
+        /// Whether `/metrics` can be read without a token.
         open_metrics: bool = false,
-        /// Whether `cluster init` needs no token over loopback. Turn it off if a proxy or tunnel on this host forwards to the client
-        /// port: it may send no header that shows it.
+        /// Whether `raftsman cluster init` is allowed without a token from a loopback address. Turn it off if
+        /// a proxy or tunnel on this host forwards to the client port, because forwarded requests may be
+        /// indistinguishable from local ones.
         init_from_loopback: bool = true,
-        /// Kinds of jobs whose payload is run as a script, such as `["sh"]`: only admins, and tokens that name the kind, submit or
-        /// change those.
+        /// The job kinds whose payload is run as a script, such as `["sh"]`. Only admins and tokens that list
+        /// the kind may submit or change such jobs.
         script_kinds: Vec<String> = Vec::new(),
     }
 
-    /// What it tells about itself.
+    /// Logging and tracing.
     [telemetry] TelemetrySettings {
-        /// text for people, json for machines.
+        /// The log format: `text` (human-readable) or `json`.
         log_format: LogFormat = LogFormat::Text,
-        /// Which events are logged: a level, or levels for modules such as `info,raftsman::raft=debug`.
+        /// The events to log: a level such as `info`, or levels per module such as
+        /// `info,raftsman::raft=debug`.
         log_filter: String = "info,openraft=warn".into(),
-        /// An OpenTelemetry receiver that is told of runs over OTLP/HTTP, such as `http://collector:4318`. Empty takes
-        /// `OTEL_EXPORTER_OTLP_ENDPOINT`; without that, no traces are exported.
+        /// The URL of an OpenTelemetry collector that receives traces of runs over OTLP/HTTP, such as
+        /// `http://collector:4318`. If empty, `OTEL_EXPORTER_OTLP_ENDPOINT` is used. If that is not set
+        /// either, no traces are exported.
         otlp_endpoint: String = String::new(),
     }
 }
 
 impl Config {
-    /// Over every setting that should be the same on all JobTrackers of a cluster: all but `[node]` and `[listen]`.
+    /// Returns a hash of the settings that should be the same on all JobTrackers, which is all except
+    /// `[node]` and `[listen]`.
     pub fn hash(&self) -> String {
         let is_shared = |key: &str| !key.starts_with("node.") && !key.starts_with("listen.");
         let shared = self.values().into_iter().filter(|(key, _)| is_shared(key));
@@ -367,7 +419,7 @@ impl Config {
         TlsOptions { clients: tls.client_mode, peers: tls.peer_mode, files, peer_files, names }
     }
 
-    /// How a node is run with these settings; `host` names a node that has no name of its own.
+    /// Converts the settings to node options. `host` is the node's name if `node.name` is empty.
     pub fn node_options(&self, host: &str) -> NodeOptions {
         let given = |text: &String| (!text.is_empty()).then(|| text.clone());
         let (node, raft, scheduler) = (&self.node, &self.raft, &self.scheduler);
@@ -441,25 +493,25 @@ fn read_one<S: Setting>(
     }
 }
 
-/// Why a node cannot be configured so.
+/// The reason why a configuration cannot be loaded.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     #[error("{path}: {error}")]
     File { path: String, error: std::io::Error },
     #[error("{path}: {problem}")]
     Toml { path: String, problem: String },
-    #[error("the layers do not merge: {0}")]
+    #[error("cannot merge the configuration sources: {0}")]
     Merge(String),
     #[error("{}", Violation::list(.0))]
     Wrong(Vec<Violation>),
 }
 
-/// One setting that is wrong.
+/// An invalid setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Such as `raft.heartbeat`.
+    /// The setting's key, such as `raft.heartbeat`.
     pub key: String,
-    /// A lower-case fragment that says what is wrong and what would be right.
+    /// A lower-case phrase that describes the problem and the valid values.
     pub problem: String,
     /// Where the value came from.
     pub origin: String,
@@ -477,7 +529,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// A configuration that holds together, and where each value came from.
+/// A validated configuration, with the origin of each value.
 #[derive(Clone, Debug)]
 pub struct Loaded {
     pub config: Config,
@@ -488,7 +540,7 @@ pub struct Loaded {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Effective {
     pub key: &'static str,
-    /// As it stands in the file.
+    /// The value in TOML syntax.
     pub value: String,
     /// `default`, `FILE:LINE`, `environment NAME` or `flag NAME`.
     pub origin: String,
@@ -497,7 +549,7 @@ pub struct Effective {
 const DEFAULT: &str = "default";
 
 impl Loaded {
-    /// Every setting in the order of the reference.
+    /// Returns every setting with its origin, in the order of the reference.
     pub fn effective(&self) -> Vec<Effective> {
         let origin = |key: &str| self.origins.get(key).cloned().unwrap_or_else(|| DEFAULT.into());
         let values = self.config.values().into_iter();
@@ -505,10 +557,10 @@ impl Loaded {
     }
 }
 
-/// Layers, reads and checks.
+/// Reads, merges and validates the configuration.
 ///
 /// # Errors
-/// If the file cannot be read, or with everything that is wrong at once.
+/// Fails if the file cannot be read or any setting is invalid. The error lists all invalid settings.
 pub fn load(layers: &Layers) -> Result<Loaded, ConfigError> {
     resolve(layers.given()?)
 }
@@ -528,7 +580,8 @@ fn resolve(given: Vec<Vec<Given>>) -> Result<Loaded, ConfigError> {
     let mut unreadable = Vec::new();
     let config = Config::read(&merged, &mut unreadable);
     let readable = unreadable.is_empty();
-    // Relations to a value that stands in for an unreadable one would only confuse.
+    // An unparsable value is replaced by its default, and constraint errors about that default would be
+    // confusing.
     let unrelated = if readable { relations::check(&config).err().unwrap_or_default() } else { Vec::new() };
     wrong.extend(unreadable.into_iter().chain(unrelated).map(|wrong| {
         let origin = origins.get(wrong.field.as_ref()).cloned().unwrap_or_else(|| DEFAULT.into());
@@ -548,7 +601,8 @@ fn is_known(key: &str) -> bool {
     })
 }
 
-/// An unknown key is told what its section has, an unknown section which ones there are.
+/// Describes an unknown key. Lists the settings of its section, or all sections if the section is unknown
+/// too.
 fn what_is_known(key: &str) -> String {
     let section = key.split('.').next().unwrap_or_default();
     match SECTIONS.iter().find(|known| known.name == section) {

@@ -1,28 +1,28 @@
-//! The settings as people read them: the commented file that `config init` prints, and the page in `docs/`.
+//! Generates the commented file that `config init` prints, and the configuration reference page in `docs/`.
 
 use std::fmt::Write as _;
 
 use super::{Config, SECTIONS};
 
-/// A file with every setting, commented, at its default.
+/// Returns a configuration file in which every setting is described and commented out at its default.
 pub fn default_file() -> String {
     let mut file = String::from(
-        "# Settings of a JobTracker, each at its default; take the `#` away to change one.\n\
+        "# JobTracker settings with their defaults. To change one, remove its leading `#`.\n\
          #\n\
-         # The order is default < this file < environment < flag. In the environment `raft.heartbeat` is\n\
-         # RAFTSMAN_RAFT__HEARTBEAT. `raftsman config validate` checks a file, `raftsman config show --effective` tells\n\
-         # where each value comes from.\n",
+         # The precedence is default < this file < environment < flag. The environment variable for\n\
+         # `raft.heartbeat` is RAFTSMAN_RAFT__HEARTBEAT. `raftsman config validate` checks a file, and\n\
+         # `raftsman config show --effective` shows where each value comes from.\n",
     );
     let defaults = Config::default().values();
     let mut values = defaults.iter();
     for section in SECTIONS {
         file.push('\n');
         write_about(&mut file, section.about);
-        writeln!(file, "[{}]", section.name).expect("a String takes everything");
+        writeln!(file, "[{}]", section.name).expect("writing to a String cannot fail");
         for setting in section.settings {
             let (_, value) = values.next().expect("every setting has a value");
             write_about(&mut file, setting.about);
-            writeln!(file, "#{} = {value}", setting.name).expect("a String takes everything");
+            writeln!(file, "#{} = {value}", setting.name).expect("writing to a String cannot fail");
         }
     }
     file
@@ -30,37 +30,37 @@ pub fn default_file() -> String {
 
 fn write_about(file: &mut String, about: &[&str]) {
     for line in about {
-        writeln!(file, "# {}", line.trim()).expect("a String takes everything");
+        writeln!(file, "# {}", line.trim()).expect("writing to a String cannot fail");
     }
 }
 
-/// `docs/reference/configuration.md`.
+/// Returns the settings part of `docs/reference/configuration.md`.
 #[cfg(test)]
 fn page(allowed: impl Fn(&str, &str) -> String) -> String {
     let mut page = String::from(
         "# Configuration\n\n\
          <!-- made from src/jobtracker/config: UPDATE_EXPECT=1 cargo test --features server config -->\n\n\
-         A JobTracker takes each setting from the last of these that has it: the default, a TOML file\n\
-         (`--config FILE`, else `/etc/raftsman/raftsman.toml` if it is there), the environment, a flag.\n\
-         `raft.heartbeat` in the environment is `RAFTSMAN_RAFT__HEARTBEAT`; names without `__` are not settings.\n\
-         Spans are written `250ms`, `10s`, `5m`, `2h`, `7d`, sizes `512KiB`, `64MiB`, `2GiB`.\n\n\
-         `raftsman config init` prints a commented file, `raftsman config validate` checks one and names\n\
-         everything that is wrong, `raftsman config show --effective` tells where each value comes from. A setting that\n\
-         does not exist is an error, and so is one that contradicts another.\n",
+         A JobTracker reads its settings from these sources, and each overrides the ones before it: the defaults, a TOML\n\
+         file (`--config FILE`, or `/etc/raftsman/raftsman.toml` if it exists), the environment, and flags.\n\
+         The environment variable for `raft.heartbeat` is `RAFTSMAN_RAFT__HEARTBEAT`; variables without `__` are not settings.\n\
+         Write durations as `250ms`, `10s`, `5m`, `2h` or `7d`, and sizes as `512KiB`, `64MiB` or `2GiB`.\n\n\
+         `raftsman config init` prints a commented file. `raftsman config validate` checks a file and lists\n\
+         all errors. `raftsman config show --effective` shows where each value comes from. Unknown settings\n\
+         and settings that contradict each other are errors.\n",
     );
     let defaults = Config::default().values();
     let mut values = defaults.iter();
     for section in SECTIONS {
         let about: Vec<&str> = section.about.iter().map(|line| line.trim()).collect();
         write!(page, "\n## [{}]\n\n{}\n\n", section.name, about.join(" "))
-            .expect("a String takes everything");
-        page.push_str("| setting | default | allowed | |\n|---|---|---|---|\n");
+            .expect("writing to a String cannot fail");
+        page.push_str("| setting | default | allowed | description |\n|---|---|---|---|\n");
         for setting in section.settings {
             let (key, value) = values.next().expect("every setting has a value");
             let about: Vec<&str> = setting.about.iter().map(|line| line.trim()).collect();
             let allowed = allowed(key, value);
             writeln!(page, "| `{}` | `{value}` | {allowed} | {} |", setting.name, about.join(" "))
-                .expect("a String takes everything");
+                .expect("writing to a String cannot fail");
         }
     }
     page
@@ -80,7 +80,7 @@ mod tests {
         expect_test::expect_file!["../../../raftsman.toml"].assert_eq(&default_file());
     }
 
-    /// What a setting may be, as the refusals of its smallest and greatest values say.
+    /// Derives a setting's valid range from the errors for a very small and a very large value.
     fn allowed(key: &str, default: &str) -> String {
         let default = default.trim_matches('"');
         let values = if default.parse::<u64>().is_ok() {
@@ -102,11 +102,12 @@ mod tests {
         right(values.into_iter().filter_map(refusal).map(|wrong| wrong.problem))
     }
 
-    /// The half of each refusal that says what would be right.
+    /// Joins the part of each error that describes the valid values.
     fn right(problems: impl Iterator<Item = String>) -> String {
         let mut told: Vec<String> = Vec::new();
         for problem in problems {
-            let right = problem.split_once("; ").map_or(problem.as_str(), |(_, right)| right).to_owned();
+            let right = problem.split_once("; ").map_or(problem.as_str(), |(_, right)| right);
+            let right = right.trim_start_matches("must be ").to_owned();
             if !told.contains(&right) {
                 told.push(right);
             }
@@ -114,13 +115,14 @@ mod tests {
         told.join("; ")
     }
 
-    /// The limits of the whole cluster, which are no settings of a node.
+    /// Returns the part of the page that lists the cluster limits, which are not node settings.
     fn limits() -> String {
         let mut page = String::from(
             "\n## Limits of the cluster\n\n\
-             What is kept, and for how long. These are no settings: they are in the replicated log, the same for all JobTrackers, and\n\
-             change at run time. `raftsman cluster limits` shows them, `raftsman cluster limits --set finished_kept=3d` changes one.\n\n\
-             | limit | default | allowed | |\n|---|---|---|---|\n",
+             Cluster limits control retention and quotas. Unlike settings, they are replicated, so they are the same on all\n\
+             JobTrackers and can be changed at run time. `raftsman cluster limits` shows them, and\n\
+             `raftsman cluster limits --set finished_retention=3d` changes one.\n\n\
+             | limit | default | allowed | description |\n|---|---|---|---|\n",
         );
         for field in FIELDS {
             let default = match (field.unit, field.get(&Limits::default())) {
@@ -130,7 +132,7 @@ mod tests {
             };
             let allowed = right([0, u64::MAX].into_iter().flat_map(|value| refused(field, value)));
             writeln!(page, "| `{}` | `{default}` | {allowed} | {} |", field.name, field.meaning)
-                .expect("a String");
+                .expect("writing to a String cannot fail");
         }
         page
     }

@@ -1,4 +1,5 @@
-//! What must hold between settings. Each violation names the setting and what would be right; all are told at once.
+//! Checks the range of each setting and the constraints between settings. All violations are reported
+//! together, each with the setting and its valid values.
 
 use std::net::SocketAddr;
 
@@ -10,32 +11,36 @@ use crate::domain::{FieldError, Kind, Millis};
 use crate::jobtracker::alarm::is_address;
 use crate::ports::Network;
 
-/// Between the last answered heartbeat and the moment that a TaskTracker stops lie at least so many heartbeats.
+/// The minimum number of heartbeat intervals between a TaskTracker's last acknowledged heartbeat and stopping
+/// its jobs.
 const HEARTBEATS_BEFORE_STOP: u64 = 3;
-/// What a TaskTracker may take to interrupt what it runs; silence must last this much longer before others begin.
+/// The time that a TaskTracker may need to interrupt its jobs. Executions are reclaimed at least this long
+/// after it starts to stop them.
 const STOPPING_TAKES: Millis = Millis::from_secs(1);
-/// One lost heartbeat must not elect.
+/// A single lost heartbeat must not trigger an election.
 const HEARTBEATS_BEFORE_ELECTION: u64 = 3;
-/// The longest timer between JobTrackers that still is one.
+/// The longest election timeout that is still useful.
 const ELECTION_TIMEOUT_MAX: Millis = Millis::from_secs(60);
-/// Joining a cluster of more JobTrackers than this is surely a mistake.
+/// A join list that is longer than this is almost certainly a mistake.
 const JOIN_MAX: usize = 32;
 
-/// More file descriptors than any system gives.
+/// More file descriptors than any system provides.
 const CONNECTIONS_MAX: u64 = 1_000_000;
 /// A longer timeout would not protect the connections.
 const BODY_TIMEOUT_MAX: Millis = Millis::from_secs(3600);
-/// Alarms are no stop watch.
+/// The minimum for alarm durations. Alarms are not meant for finer timing.
 const ALARM_SPAN_MIN: Millis = Millis::new(10);
 
-/// The largest request, with what its commands weigh besides.
+/// An admission queue must fit the largest request, including the overhead of its commands.
 const LANE_MIN: Size = Size::mib(8);
 
-/// One rule: whether it holds, else the setting that breaks it and why.
+/// The result of one check: whether it passed, the setting's key, and the message to report if it did not.
 pub(super) type Rule = (bool, &'static str, String);
 
+/// Checks all constraints.
+///
 /// # Errors
-/// Every rule that does not hold.
+/// Returns every violated constraint.
 pub(super) fn check(config: &Config) -> Result<(), Vec<FieldError>> {
     let rules = [
         node(config),
@@ -63,12 +68,12 @@ fn node(config: &Config) -> Vec<Rule> {
     let node = &config.node;
     let printable = !node.name.chars().any(char::is_control) && node.name.chars().count() <= 64;
     let mut rules = vec![
-        (printable, "node.name", format!("is {:?}; at most 64 printable characters", node.name)),
-        (!node.data_dir.as_os_str().is_empty(), "node.data_dir", "is empty; give a directory".into()),
+        (printable, "node.name", format!("is {:?}; must be at most 64 printable characters", node.name)),
+        (!node.data_dir.as_os_str().is_empty(), "node.data_dir", "is empty; expected a directory".into()),
         (
             node.join.len() <= JOIN_MAX,
             "node.join",
-            format!("has {} addresses; at most {JOIN_MAX}", node.join.len()),
+            format!("has {} addresses; must be at most {JOIN_MAX}", node.join.len()),
         ),
     ];
     for (key, address) in
@@ -89,29 +94,29 @@ fn is_host_port(text: &str) -> bool {
 }
 
 fn is_no_host_port(text: &str) -> String {
-    format!("is {text:?}; give host:port such as n1.example:5871")
+    format!("is {text:?}; expected host:port such as n1.example:5871")
 }
 
 fn listen(config: &Config) -> Vec<Rule> {
     let (listen, node) = (&config.listen, &config.node);
     let open = |address: SocketAddr| !address.ip().is_loopback();
-    let exposed = "is not a loopback address, and without TLS and authentication whoever reaches it owns the cluster; \
-                   set listen.insecure = true if the network around it is closed";
+    let exposed = "is not a loopback address, so without TLS and authentication any host that reaches it \
+     controls the cluster; set listen.insecure = true only if the network is trusted";
     let invalid_proxy = listen.trusted_proxies.iter().find_map(|proxy| proxy.parse::<Network>().err());
     let proved = config.tls.peer_mode == TlsMode::Require;
     let asked = config.auth.mode == AuthMode::Token;
-    let unclear = |address: SocketAddr| format!("is empty; {address} is no address that others can call");
+    let unclear = |address: SocketAddr| format!("is empty, and other hosts cannot connect to {address}; set this node's host:port");
     vec![
         (
             (1..=CONNECTIONS_MAX).contains(&listen.connections_max),
             "listen.connections_max",
-            format!("is {}; 1 to {CONNECTIONS_MAX}", listen.connections_max),
+            format!("is {}; must be 1 to {CONNECTIONS_MAX}", listen.connections_max),
         ),
-        (!listen.head_timeout.is_zero(), "listen.head_timeout", "is 0; at least 1ms".into()),
+        (!listen.head_timeout.is_zero(), "listen.head_timeout", "is 0; must be at least 1ms".into()),
         (
             (Millis::new(1)..=BODY_TIMEOUT_MAX).contains(&listen.body_timeout),
             "listen.body_timeout",
-            format!("is {}; 1ms to {BODY_TIMEOUT_MAX}", listen.body_timeout),
+            format!("is {}; must be 1ms to {BODY_TIMEOUT_MAX}", listen.body_timeout),
         ),
         (invalid_proxy.is_none(), "listen.trusted_proxies", invalid_proxy.unwrap_or_default()),
         (listen.insecure || asked || !open(listen.client), "listen.client", exposed.into()),
@@ -119,7 +124,7 @@ fn listen(config: &Config) -> Vec<Rule> {
         (
             listen.client.port() == 0 || listen.client != listen.peer,
             "listen.peer",
-            format!("is {}, the same as listen.client; give it a port of its own", listen.peer),
+            format!("is {}, the same as listen.client; use a different port", listen.peer),
         ),
         (
             !node.advertise.is_empty() || !listen.peer.ip().is_unspecified(),
@@ -138,12 +143,12 @@ fn raft(config: &Config) -> Vec<Rule> {
     let raft = &config.raft;
     let shortest = Millis::new(raft.heartbeat.get().saturating_mul(HEARTBEATS_BEFORE_ELECTION));
     vec![
-        (!raft.heartbeat.is_zero(), "raft.heartbeat", "is 0; at least 1ms".into()),
+        (!raft.heartbeat.is_zero(), "raft.heartbeat", "is 0; must be at least 1ms".into()),
         (
             raft.election_timeout_min >= shortest,
             "raft.election_timeout_min",
             format!(
-                "is {}; at least {HEARTBEATS_BEFORE_ELECTION} x raft.heartbeat, {shortest}",
+                "is {}; must be at least {HEARTBEATS_BEFORE_ELECTION} x raft.heartbeat, {shortest}",
                 raft.election_timeout_min
             ),
         ),
@@ -151,20 +156,21 @@ fn raft(config: &Config) -> Vec<Rule> {
             raft.election_timeout_max > raft.election_timeout_min,
             "raft.election_timeout_max",
             format!(
-                "is {}; more than raft.election_timeout_min, {}",
+                "is {}; must be more than raft.election_timeout_min, {}",
                 raft.election_timeout_max, raft.election_timeout_min
             ),
         ),
         (
             raft.election_timeout_max <= ELECTION_TIMEOUT_MAX,
             "raft.election_timeout_max",
-            format!("is {}; at most {ELECTION_TIMEOUT_MAX}", raft.election_timeout_max),
+            format!("is {}; must be at most {ELECTION_TIMEOUT_MAX}", raft.election_timeout_max),
         ),
         (
             !raft.hand_over_step.is_zero() && raft.hand_over_step < raft.election_timeout_min,
             "raft.hand_over_step",
             format!(
-                "is {}; from 1ms to less than raft.election_timeout_min, {}: beyond that the timers are faster",
+                "is {}; must be at least 1ms and less than raft.election_timeout_min, {}, or a \
+                 normal election would be faster",
                 raft.hand_over_step, raft.election_timeout_min
             ),
         ),
@@ -172,15 +178,15 @@ fn raft(config: &Config) -> Vec<Rule> {
             raft.snapshot_timeout >= raft.election_timeout_max,
             "raft.snapshot_timeout",
             format!(
-                "is {}; at least raft.election_timeout_max, {}",
+                "is {}; must be at least raft.election_timeout_max, {}",
                 raft.snapshot_timeout, raft.election_timeout_max
             ),
         ),
-        (raft.snapshot_entries > 0, "raft.snapshot_entries", "is 0; at least 1".into()),
+        (raft.snapshot_entries > 0, "raft.snapshot_entries", "is 0; must be at least 1".into()),
         (
             raft.repair_timeout >= Millis::from_secs(1),
             "raft.repair_timeout",
-            format!("is {}; at least 1s", raft.repair_timeout),
+            format!("is {}; must be at least 1s", raft.repair_timeout),
         ),
     ]
 }
@@ -189,12 +195,12 @@ fn storage(config: &Config) -> Vec<Rule> {
     let storage = &config.storage;
     let layer = (Size::mib(1)..=Size::mib(32)).contains(&storage.layer_bytes);
     vec![
-        (layer, "storage.layer_bytes", format!("is {}; 1MiB to 32MiB", storage.layer_bytes)),
-        (!storage.layer_age.is_zero(), "storage.layer_age", "is 0; at least 1ms".into()),
+        (layer, "storage.layer_bytes", format!("is {}; must be 1MiB to 32MiB", storage.layer_bytes)),
+        (!storage.layer_age.is_zero(), "storage.layer_age", "is 0; must be at least 1ms".into()),
         (
             storage.flush_bytes >= storage.layer_bytes,
             "storage.flush_bytes",
-            format!("is {}; at least storage.layer_bytes, {}", storage.flush_bytes, storage.layer_bytes),
+            format!("is {}; must be at least storage.write_buffer_bytes, {}", storage.flush_bytes, storage.layer_bytes),
         ),
     ]
 }
@@ -204,12 +210,12 @@ fn scheduler(config: &Config) -> Vec<Rule> {
     let few = Millis::new(scheduler.session_heartbeat.get().saturating_mul(HEARTBEATS_BEFORE_STOP));
     let stopped = Millis::new(scheduler.stop_working_after.get().saturating_add(STOPPING_TAKES.get()));
     vec![
-        (!scheduler.session_heartbeat.is_zero(), "scheduler.session_heartbeat", "is 0; at least 1ms".into()),
+        (!scheduler.session_heartbeat.is_zero(), "scheduler.session_heartbeat", "is 0; must be at least 1ms".into()),
         (
             scheduler.stop_working_after >= few,
             "scheduler.stop_working_after",
             format!(
-                "is {}; at least {HEARTBEATS_BEFORE_STOP} x scheduler.session_heartbeat, {few}",
+                "is {}; must be at least {HEARTBEATS_BEFORE_STOP} x scheduler.session_heartbeat, {few}",
                 scheduler.stop_working_after
             ),
         ),
@@ -217,8 +223,9 @@ fn scheduler(config: &Config) -> Vec<Rule> {
             scheduler.reclaim_after >= stopped,
             "scheduler.reclaim_after",
             format!(
-                "is {}; at least {STOPPING_TAKES} more than scheduler.stop_working_after, {stopped}, or a run could \
-                 execute twice at a time",
+                "is {}; must be at least {STOPPING_TAKES} more than \
+                 scheduler.stop_working_after, {stopped}, or a run could execute twice \
+                 concurrently",
                 scheduler.reclaim_after
             ),
         ),
@@ -233,12 +240,12 @@ fn waiting(config: &Config) -> Vec<Rule> {
         ("limits.lane_log_bytes", set.lane_log_bytes),
     ];
     let roomy = |(key, lane)| {
-        let problem = format!("is {lane}; at least {LANE_MIN}, or the largest request could never pass");
+        let problem = format!("is {lane}; must be at least {LANE_MIN}, or the largest request would not fit");
         (lane >= LANE_MIN, key, problem)
     };
     let percent = set.disk_free_min_percent;
     let mut rules: Vec<Rule> = lanes.map(roomy).into();
-    rules.push((percent <= 90, "limits.disk_free_min_percent", format!("is {percent}; 0 to 90")));
+    rules.push((percent <= 90, "limits.disk_free_min_percent", format!("is {percent}; must be 0 to 90")));
     rules
 }
 
@@ -249,7 +256,7 @@ fn telemetry(config: &Config) -> Vec<Rule> {
     vec![(
         right,
         "telemetry.otlp_endpoint",
-        format!("is {endpoint:?}; give a URL such as http://collector:4318"),
+        format!("is {endpoint:?}; expected a URL such as http://collector:4318"),
     )]
 }
 
@@ -266,7 +273,7 @@ fn alarms(config: &Config) -> Vec<Rule> {
     ];
     rules.extend(
         spans.map(|(key, span)| {
-            (span >= ALARM_SPAN_MIN, key, format!("is {span}; at least {ALARM_SPAN_MIN}"))
+            (span >= ALARM_SPAN_MIN, key, format!("is {span}; must be at least {ALARM_SPAN_MIN}"))
         }),
     );
     let percents = [
@@ -275,18 +282,18 @@ fn alarms(config: &Config) -> Vec<Rule> {
         ("alarms.open_files_percent", set.open_files_percent),
     ];
     rules.extend(
-        percents.map(|(key, percent)| ((1..=100).contains(&percent), key, format!("is {percent}; 1 to 100"))),
+        percents.map(|(key, percent)| ((1..=100).contains(&percent), key, format!("is {percent}; must be 1 to 100"))),
     );
     let missed = set.tasktracker_missed_for > set.tasktracker_offline_after;
     rules.push((
         missed,
         "alarms.tasktracker_missed_for",
         format!(
-            "is {}; more than alarms.tasktracker_offline_after, {}",
+            "is {}; must be more than alarms.tasktracker_offline_after, {}",
             set.tasktracker_missed_for, set.tasktracker_offline_after
         ),
     ));
-    rules.push((set.backlog_count_max > 0, "alarms.backlog_count_max", "is 0; at least 1".into()));
+    rules.push((set.backlog_count_max > 0, "alarms.backlog_count_max", "is 0; must be at least 1".into()));
     rules
 }
 
@@ -294,22 +301,22 @@ fn smtp(config: &Config) -> Vec<Rule> {
     let smtp = &config.smtp;
     let is_on = !smtp.host.is_empty();
     let address = |text: &str| is_address(text);
-    let no_address = |text: &str| format!("is {text:?}; give a mail address such as ops@example.com");
+    let no_address = |text: &str| format!("is {text:?}; expected an email address such as ops@example.com");
     let mut rules = vec![
         (
             is_on || smtp.to.is_empty(),
             "smtp.host",
-            "is empty although smtp.to names somebody; give the mail server".into(),
+            "is empty although smtp.to is set; set the SMTP server".into(),
         ),
-        ((1..=65_535).contains(&smtp.port), "smtp.port", format!("is {}; 1 to 65535", smtp.port)),
+        ((1..=65_535).contains(&smtp.port), "smtp.port", format!("is {}; must be 1 to 65535", smtp.port)),
         (!is_on || address(&smtp.from), "smtp.from", no_address(&smtp.from)),
-        (!is_on || !smtp.to.is_empty(), "smtp.to", "is empty; name who gets the mails".into()),
+        (!is_on || !smtp.to.is_empty(), "smtp.to", "is empty; list at least one recipient".into()),
         (
             smtp.user.is_empty() || !smtp.password_file.as_os_str().is_empty(),
             "smtp.password_file",
-            "is empty although smtp.user is given; give the file with the password".into(),
+            "is empty although smtp.user is set; set the password file".into(),
         ),
-        (!smtp.timeout.is_zero(), "smtp.timeout", "is 0; at least 1ms".into()),
+        (!smtp.timeout.is_zero(), "smtp.timeout", "is 0; must be at least 1ms".into()),
     ];
     rules.extend(smtp.to.iter().map(|to| (address(to), "smtp.to", no_address(to))));
     rules
@@ -319,7 +326,7 @@ fn tls(config: &Config) -> Vec<Rule> {
     let (tls, node) = (&config.tls, &config.node);
     let (clients, peers) = (tls.client_mode != TlsMode::Off, tls.peer_mode != TlsMode::Off);
     let given = |path: &std::path::Path| !path.as_os_str().is_empty();
-    let needed = |what: &str| format!("is empty although TLS is on; give the PEM file of {what}");
+    let needed = |what: &str| format!("is empty although TLS is enabled; set the PEM file of {what}");
     let named = !tls.peer_names.is_empty() || !node.join.is_empty() || !node.advertise.is_empty();
     let (peer_cert, peer_key) = (given(&tls.peer_cert_file), given(&tls.peer_key_file));
     let uses_common = clients || (peers && !peer_cert);
@@ -328,23 +335,26 @@ fn tls(config: &Config) -> Vec<Rule> {
         (!uses_common || given(&tls.key_file), "tls.key_file", needed("this node's key")),
         (!peer_key || peer_cert, "tls.peer_cert_file", "is empty although tls.peer_key_file is set; set both".into()),
         (!peer_cert || peer_key, "tls.peer_key_file", "is empty although tls.peer_cert_file is set; set both".into()),
-        (!peers || given(&tls.ca_file) || given(&tls.peer_ca_file), "tls.ca_file", needed("the authority of the other JobTrackers")),
+        (!peers || given(&tls.ca_file) || given(&tls.peer_ca_file), "tls.ca_file", needed("the CA of the other JobTrackers")),
         (
             !peers || named,
             "tls.peer_names",
-            "is empty, and so are node.join and node.advertise; give the names of the JobTrackers' certificates".into(),
+            "is empty, and so are node.join and node.advertise; list the names in the \
+             JobTrackers' certificates".into(),
         ),
     ]
 }
 
-/// Other JobTrackers pass on what callers ask for, and callers send their tokens: so both must be sure of whom they speak to.
+/// Token authentication requires TLS on non-loopback ports, because callers send their tokens and JobTrackers
+/// forward their requests. Both must be able to verify the other side.
 fn auth(config: &Config) -> Vec<Rule> {
     let (listen, tls) = (&config.listen, &config.tls);
     let closed = |address: SocketAddr, mode| address.ip().is_loopback() || mode == TlsMode::Require;
     let off = config.auth.mode == AuthMode::Off;
     let first = |key: &str| {
         format!(
-            "is \"token\", which needs {key} = \"require\" first, since its port takes plain text beyond loopback"
+            "is \"token\", which requires {key} = \"require\", because that port accepts plain \
+             text on a non-loopback address"
         )
     };
     let mut rules = vec![

@@ -1,7 +1,7 @@
-//! The types that a setting can have: how each is read from a layer, and how it is written in the file.
+//! The value types of settings, and how each is parsed and formatted as TOML.
 //!
-//! The file has types of its own, the environment and flags have only text; each type reads both. A wrong value's problem
-//! is a lower-case fragment that says what would be right.
+//! The file has typed values, while the environment and flags have only strings; each type parses both. A
+//! parse error is a lower-case phrase that describes the valid values.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -11,24 +11,26 @@ use ::config::ValueKind;
 use crate::domain::Millis;
 use crate::tls::Mode as TlsMode;
 
-/// A value of the configuration.
+/// A type that a setting can have.
 pub(super) trait Setting: Sized {
+    /// Parses a value from any source.
+    ///
     /// # Errors
-    /// What is wrong with it and what would be right.
+    /// Returns the invalid value and a description of the valid ones.
     fn read(given: &ValueKind) -> Result<Self, String>;
 
-    /// As it stands in the file.
+    /// Formats the value in TOML syntax.
     fn toml(&self) -> String;
 }
 
-/// Who may call.
+/// Whether callers must authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuthMode {
     Off,
     Token,
 }
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
     Text,
@@ -52,7 +54,7 @@ impl Size {
         Size(mib << 20)
     }
 
-    /// For code that counts in memory.
+    /// Returns the size as a `usize`, saturating on overflow.
     pub fn as_usize(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
     }
@@ -71,14 +73,14 @@ impl std::fmt::Display for Size {
 impl std::str::FromStr for Size {
     type Err = String;
     fn from_str(text: &str) -> Result<Size, String> {
-        let wrong = || format!("is {text:?}; give a size such as 512KiB, 64MiB or 2GiB");
+        let wrong = || format!("is {text:?}; expected a size such as 512KiB, 64MiB or 2GiB");
         let (name, unit) = SIZE_UNITS.iter().find(|(name, _)| text.ends_with(name)).ok_or_else(wrong)?;
         let count: u64 = text.trim_end_matches(name).parse().map_err(|_| wrong())?;
         count.checked_mul(*unit).map(Size).ok_or_else(wrong)
     }
 }
 
-/// What was given, as a person wrote it.
+/// Formats a value for an error message, the way that the user wrote it.
 fn shown(given: &ValueKind) -> String {
     match given {
         ValueKind::String(text) => format!("{text:?}"),
@@ -94,7 +96,7 @@ fn shown(given: &ValueKind) -> String {
     }
 }
 
-/// The text of a setting that is written as text everywhere.
+/// Returns the value if it is a string. `expected` describes the valid values for the error.
 fn text<'a>(given: &'a ValueKind, right: &str) -> Result<&'a str, String> {
     match given {
         ValueKind::String(text) => Ok(text),
@@ -106,7 +108,7 @@ fn text<'a>(given: &'a ValueKind, right: &str) -> Result<&'a str, String> {
         | ValueKind::U128(_)
         | ValueKind::Float(_)
         | ValueKind::Table(_)
-        | ValueKind::Array(_) => Err(format!("is {}; give {right}", shown(given))),
+        | ValueKind::Array(_) => Err(format!("is {}; expected {right}", shown(given))),
     }
 }
 
@@ -116,7 +118,7 @@ fn quoted(text: &str) -> String {
 
 impl Setting for String {
     fn read(given: &ValueKind) -> Result<String, String> {
-        text(given, "a text in quotes").map(str::to_owned)
+        text(given, "a quoted string").map(str::to_owned)
     }
     fn toml(&self) -> String {
         quoted(self)
@@ -134,8 +136,8 @@ impl Setting for PathBuf {
 
 impl Setting for Millis {
     fn read(given: &ValueKind) -> Result<Millis, String> {
-        let right = "a span such as \"250ms\", \"10s\", \"5m\", \"2h\" or \"7d\"";
-        text(given, right)?.parse().map_err(|_| format!("is {}; give {right}", shown(given)))
+        let right = "a duration such as \"250ms\", \"10s\", \"5m\", \"2h\" or \"7d\"";
+        text(given, right)?.parse().map_err(|_| format!("is {}; expected {right}", shown(given)))
     }
     fn toml(&self) -> String {
         let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s"), (1, "ms")];
@@ -157,7 +159,7 @@ impl Setting for Size {
 impl Setting for SocketAddr {
     fn read(given: &ValueKind) -> Result<SocketAddr, String> {
         let right = "an IP address and port such as \"127.0.0.1:5870\" or \"[::1]:5870\"";
-        text(given, right)?.parse().map_err(|_| format!("is {}; give {right}", shown(given)))
+        text(given, right)?.parse().map_err(|_| format!("is {}; expected {right}", shown(given)))
     }
     fn toml(&self) -> String {
         format!("\"{self}\"")
@@ -178,7 +180,7 @@ impl Setting for bool {
             | ValueKind::U128(_)
             | ValueKind::Float(_)
             | ValueKind::Table(_)
-            | ValueKind::Array(_) => Err(format!("is {}; give true or false", shown(given))),
+            | ValueKind::Array(_) => Err(format!("is {}; expected true or false", shown(given))),
         }
     }
     fn toml(&self) -> String {
@@ -200,7 +202,7 @@ impl Setting for u64 {
             | ValueKind::Table(_)
             | ValueKind::Array(_) => None,
         };
-        number.ok_or_else(|| format!("is {}; give a whole number from 0", shown(given)))
+        number.ok_or_else(|| format!("is {}; expected a non-negative integer", shown(given)))
     }
     fn toml(&self) -> String {
         self.to_string()
@@ -209,13 +211,13 @@ impl Setting for u64 {
 
 const A_LIST: &str = "a list such as [\"n1:5871\", \"n2:5871\"]";
 
-/// Whether it is a list as TOML writes it, and no address such as `[::1]:5870`.
+/// Returns whether `text` is a TOML list, as opposed to an address such as `[::1]:5870`.
 fn is_list(text: &str) -> bool {
     let items = text.trim().strip_prefix('[').map(str::trim_start);
     items.is_some_and(|items| items.starts_with(['"', '\'', ']']))
 }
 
-/// The texts of such a list.
+/// Parses a TOML list of strings.
 fn listed(text: &str) -> Option<Vec<String>> {
     let table: toml::Table = toml::from_str(&format!("list = {text}")).ok()?;
     let items = table.get("list")?.as_array()?;
@@ -223,13 +225,14 @@ fn listed(text: &str) -> Option<Vec<String>> {
 }
 
 impl Setting for Vec<String> {
-    /// A list of texts, or one text with commas. On a command line a list is a text, too.
+    /// Accepts a list of strings or one comma-separated string. A TOML list may also arrive as a string, as
+    /// it does from a flag.
     fn read(given: &ValueKind) -> Result<Vec<String>, String> {
         match given {
             ValueKind::Array(items) => items.iter().map(|item| String::read(&item.kind)).collect(),
             ValueKind::String(text) if text.trim().is_empty() => Ok(Vec::new()),
             ValueKind::String(text) if is_list(text) => {
-                listed(text).ok_or_else(|| format!("is {}; give {A_LIST}", shown(given)))
+                listed(text).ok_or_else(|| format!("is {}; expected {A_LIST}", shown(given)))
             }
             ValueKind::String(text) => Ok(text.split(',').map(|item| item.trim().to_owned()).collect()),
             ValueKind::Nil
@@ -239,7 +242,7 @@ impl Setting for Vec<String> {
             | ValueKind::U64(_)
             | ValueKind::U128(_)
             | ValueKind::Float(_)
-            | ValueKind::Table(_) => Err(format!("is {}; give {A_LIST}", shown(given))),
+            | ValueKind::Table(_) => Err(format!("is {}; expected {A_LIST}", shown(given))),
         }
     }
     fn toml(&self) -> String {
@@ -254,7 +257,7 @@ macro_rules! word {
                 let right = [$(concat!('"', $word, '"')),*].join(" or ");
                 match text(given, &right)? {
                     $($word => Ok($type::$variant),)*
-                    _ => Err(format!("is {}; give {right}", shown(given))),
+                    _ => Err(format!("is {}; expected {right}", shown(given))),
                 }
             }
             fn toml(&self) -> String {
@@ -297,14 +300,14 @@ mod tests {
     #[test]
     fn a_wrong_value_is_told_what_would_be_right() {
         expect_test::expect![[r#"
-            is "soon"; give a span such as "250ms", "10s", "5m", "2h" or "7d"
-            is 10; give a span such as "250ms", "10s", "5m", "2h" or "7d"
-            is "64MB"; give a size such as 512KiB, 64MiB or 2GiB
-            is "99999999999GiB"; give a size such as 512KiB, 64MiB or 2GiB
-            is "localhost"; give an IP address and port such as "127.0.0.1:5870" or "[::1]:5870"
-            is -1; give a whole number from 0
-            is "yes"; give true or false
-            is "on"; give "off" or "token""#]]
+            is "soon"; expected a duration such as "250ms", "10s", "5m", "2h" or "7d"
+            is 10; expected a duration such as "250ms", "10s", "5m", "2h" or "7d"
+            is "64MB"; expected a size such as 512KiB, 64MiB or 2GiB
+            is "99999999999GiB"; expected a size such as 512KiB, 64MiB or 2GiB
+            is "localhost"; expected an IP address and port such as "127.0.0.1:5870" or "[::1]:5870"
+            is -1; expected a non-negative integer
+            is "yes"; expected true or false
+            is "on"; expected "off" or "token""#]]
         .assert_eq(
             &[
                 read::<Millis>("soon").unwrap_err(),

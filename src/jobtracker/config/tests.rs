@@ -1,4 +1,4 @@
-//! Layers over layers, and everything that is wrong at once.
+//! Tests the precedence of configuration sources and the validation errors.
 
 use super::*;
 
@@ -20,7 +20,7 @@ fn layers(
     (directory, Layers { file: Some(path), environment, flags })
 }
 
-/// Each setting that is not at its default.
+/// Returns the settings that do not come from the defaults, or the error text.
 fn shown(file: &str, environment: &[(&str, &str)], flags: &[(&str, &str, &str)]) -> String {
     let (directory, layers) = layers(file, environment, flags);
     let result = load(&layers);
@@ -72,8 +72,8 @@ fn everything_that_is_wrong_is_told_at_once_with_its_origin() {
         rafft.x: is not a setting; the sections are [node] [listen] [raft] [storage] [scheduler] [limits] [alarms] [smtp] [tls] [auth] [telemetry] (raftsman.toml:5)
         raft.heartbaet: is not a setting; [raft] has heartbeat, election_timeout_min, election_timeout_max, hand_over, hand_over_step, snapshot_entries, snapshot_timeout, keep_entries, promote_lag_max, repair_timeout (raftsman.toml:2)
         node.nmae: is not a setting; [node] has name, data_dir, advertise, advertise_client, join (environment RAFTSMAN_NODE__NMAE)
-        raft.heartbeat: is 50; give a span such as "250ms", "10s", "5m", "2h" or "7d" (raftsman.toml:3)
-        limits.disk_free_min_percent: is -1; give a whole number from 0 (raftsman.toml:7)"#]]
+        raft.heartbeat: is 50; expected a duration such as "250ms", "10s", "5m", "2h" or "7d" (raftsman.toml:3)
+        limits.disk_free_min_percent: is -1; expected a non-negative integer (raftsman.toml:7)"#]]
     .assert_eq(&shown(file, &[("RAFTSMAN_NODE__NMAE", "n1")], &[]));
 }
 
@@ -82,11 +82,11 @@ fn relations_between_timers_are_kept() {
     let file = "[raft]\nheartbeat = \"200ms\"\nelection_timeout_max = \"400ms\"\nhand_over_step = \"600ms\"\n\
                 [scheduler]\nsession_heartbeat = \"3s\"\nreclaim_after = \"7s\"\n";
     expect_test::expect![[r#"
-        raft.election_timeout_min: is 500ms; at least 3 x raft.heartbeat, 600ms (default)
-        raft.election_timeout_max: is 400ms; more than raft.election_timeout_min, 500ms (raftsman.toml:3)
-        raft.hand_over_step: is 600ms; from 1ms to less than raft.election_timeout_min, 500ms: beyond that the timers are faster (raftsman.toml:4)
-        scheduler.stop_working_after: is 7s; at least 3 x scheduler.session_heartbeat, 9s (default)
-        scheduler.reclaim_after: is 7s; at least 1s more than scheduler.stop_working_after, 8s, or a run could execute twice at a time (raftsman.toml:7)"#]]
+        raft.election_timeout_min: is 500ms; must be at least 3 x raft.heartbeat, 600ms (default)
+        raft.election_timeout_max: is 400ms; must be more than raft.election_timeout_min, 500ms (raftsman.toml:3)
+        raft.hand_over_step: is 600ms; must be at least 1ms and less than raft.election_timeout_min, 500ms, or a normal election would be faster (raftsman.toml:4)
+        scheduler.stop_working_after: is 7s; must be at least 3 x scheduler.session_heartbeat, 9s (default)
+        scheduler.reclaim_after: is 7s; must be at least 1s more than scheduler.stop_working_after, 8s, or a run could execute twice concurrently (raftsman.toml:7)"#]]
     .assert_eq(&wrong(file));
 }
 
@@ -95,10 +95,10 @@ fn relations_between_sizes_are_kept() {
     let file = "[limits]\nlane_log_bytes = \"1MiB\"\ndisk_free_min_percent = 91\n\
                 [storage]\nlayer_bytes = \"64MiB\"\nflush_bytes = \"1MiB\"\n";
     expect_test::expect![[r#"
-        storage.layer_bytes: is 64MiB; 1MiB to 32MiB (raftsman.toml:5)
-        storage.flush_bytes: is 1MiB; at least storage.layer_bytes, 64MiB (raftsman.toml:6)
-        limits.lane_log_bytes: is 1MiB; at least 8MiB, or the largest request could never pass (raftsman.toml:2)
-        limits.disk_free_min_percent: is 91; 0 to 90 (raftsman.toml:3)"#]].assert_eq(&wrong(file));
+        storage.layer_bytes: is 64MiB; must be 1MiB to 32MiB (raftsman.toml:5)
+        storage.flush_bytes: is 1MiB; must be at least storage.write_buffer_bytes, 64MiB (raftsman.toml:6)
+        limits.lane_log_bytes: is 1MiB; must be at least 8MiB, or the largest request would not fit (raftsman.toml:2)
+        limits.disk_free_min_percent: is 91; must be 0 to 90 (raftsman.toml:3)"#]].assert_eq(&wrong(file));
 }
 
 #[test]
@@ -111,34 +111,34 @@ fn alarms_that_could_never_be_told_are_refused() {
     expect_test::expect![[r#"
         alarms.off: "backlog" is no rule; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry (raftsman.toml:2)
         alarms.severities: "bad" is neither "warning" nor "critical" (raftsman.toml:3)
-        alarms.webhooks: has ops, which is no URL such as https://ops.example/hook (raftsman.toml:4)
-        alarms.webhooks: has mail; give it a name without `+` that is not `mail` (raftsman.toml:4)
-        alarms.webhooks: has a twice; give each a name of its own (raftsman.toml:4)
-        alarms.webhooks: has "http://h/"; give NAME=VALUE (raftsman.toml:4)
-        alarms.webhook_secrets: names b, which is no target; there are: a (raftsman.toml:5)
-        alarms.routes: names mail, which is no target; there are: a (raftsman.toml:6)
+        alarms.webhooks: webhook ops has an invalid URL; expected a URL such as https://ops.example/hook (raftsman.toml:4)
+        alarms.webhooks: invalid webhook name mail; a name must not be `mail` or contain `+` (raftsman.toml:4)
+        alarms.webhooks: duplicate webhook name a; each name must be unique (raftsman.toml:4)
+        alarms.webhooks: has "http://h/"; expected NAME=VALUE (raftsman.toml:4)
+        alarms.webhook_secrets: unknown target b; configured targets: a (raftsman.toml:5)
+        alarms.routes: unknown target mail; configured targets: a (raftsman.toml:6)
         alarms.routes: "dead" is no rule; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry (raftsman.toml:6)
-        alarms.dead_run_window: is 0ms; at least 10ms (raftsman.toml:8)
-        alarms.failure_percent: is 101; 1 to 100 (raftsman.toml:7)
-        alarms.tasktracker_missed_for: is 1s; more than alarms.tasktracker_offline_after, 30s (raftsman.toml:9)
-        smtp.host: is empty although smtp.to names somebody; give the mail server (default)
-        smtp.port: is 0; 1 to 65535 (raftsman.toml:12)
-        smtp.password_file: is empty although smtp.user is given; give the file with the password (default)
-        smtp.to: is "ops"; give a mail address such as ops@example.com (raftsman.toml:11)"#]].assert_eq(&wrong(file));
+        alarms.dead_run_window: is 0ms; must be at least 10ms (raftsman.toml:8)
+        alarms.failure_percent: is 101; must be 1 to 100 (raftsman.toml:7)
+        alarms.tasktracker_missed_for: is 1s; must be more than alarms.tasktracker_offline_after, 30s (raftsman.toml:9)
+        smtp.host: is empty although smtp.to is set; set the SMTP server (default)
+        smtp.port: is 0; must be 1 to 65535 (raftsman.toml:12)
+        smtp.password_file: is empty although smtp.user is set; set the password file (default)
+        smtp.to: is "ops"; expected an email address such as ops@example.com (raftsman.toml:11)"#]].assert_eq(&wrong(file));
     let chats = "[alarms]\nwebhooks = [\"a=http://h/\"]\nwebhook_chats = [\"a=icq\", \"b=wecom\"]\n";
     expect_test::expect![[r#"
-        alarms.webhook_chats: has the chat "icq"; give dingtalk, feishu or wecom (raftsman.toml:3)
-        alarms.webhook_chats: names b, which is no target; there are: a (raftsman.toml:3)"#]]
+        alarms.webhook_chats: unknown chat service "icq"; expected dingtalk, feishu or wecom (raftsman.toml:3)
+        alarms.webhook_chats: unknown target b; configured targets: a (raftsman.toml:3)"#]]
     .assert_eq(&wrong(chats));
     let mail = "[smtp]\nhost = \"mail.example\"\nsecurity = \"ssl\"\n";
     expect_test::expect![[
-        r#"smtp.security: is "ssl"; give "starttls" or "tls" or "plain" (raftsman.toml:3)"#
+        r#"smtp.security: is "ssl"; expected "starttls" or "tls" or "plain" (raftsman.toml:3)"#
     ]]
     .assert_eq(&wrong(mail));
     let mail = "[smtp]\nhost = \"mail.example\"\n";
     expect_test::expect![[r#"
-        smtp.from: is ""; give a mail address such as ops@example.com (default)
-        smtp.to: is empty; name who gets the mails (default)"#]]
+        smtp.from: is ""; expected an email address such as ops@example.com (default)
+        smtp.to: is empty; list at least one recipient (default)"#]]
     .assert_eq(&wrong(mail));
 }
 
@@ -175,17 +175,17 @@ fn the_defaults_are_those_of_the_node_they_configure() {
 #[test]
 fn an_open_port_without_protection_needs_a_word_and_an_address_to_tell_others() {
     expect_test::expect![[r#"
-        listen.client: is not a loopback address, and without TLS and authentication whoever reaches it owns the cluster; set listen.insecure = true if the network around it is closed (raftsman.toml:2)
-        node.advertise_client: is empty; 0.0.0.0:5870 is no address that others can call (default)"#]]
+        listen.client: is not a loopback address, so without TLS and authentication any host that reaches it controls the cluster; set listen.insecure = true only if the network is trusted (raftsman.toml:2)
+        node.advertise_client: is empty, and other hosts cannot connect to 0.0.0.0:5870; set this node's host:port (default)"#]]
     .assert_eq(&wrong("[listen]\nclient = \"0.0.0.0:5870\"\n"));
     let closed =
         "[listen]\nclient = \"0.0.0.0:5870\"\ninsecure = true\n[node]\nadvertise_client = \"n1:5870\"\n";
     assert!(wrong(closed).contains("listen.insecure = true (raftsman.toml:3)"), "{}", wrong(closed));
     let addresses = "[node]\nadvertise = \"n1\"\njoin = [\"http://n1:5871\", \"n2:0\"]\n";
     expect_test::expect![[r#"
-        node.advertise: is "n1"; give host:port such as n1.example:5871 (raftsman.toml:2)
-        node.join: is "http://n1:5871"; give host:port such as n1.example:5871 (raftsman.toml:3)
-        node.join: is "n2:0"; give host:port such as n1.example:5871 (raftsman.toml:3)"#]]
+        node.advertise: is "n1"; expected host:port such as n1.example:5871 (raftsman.toml:2)
+        node.join: is "http://n1:5871"; expected host:port such as n1.example:5871 (raftsman.toml:3)
+        node.join: is "n2:0"; expected host:port such as n1.example:5871 (raftsman.toml:3)"#]]
     .assert_eq(&wrong(addresses));
 }
 
@@ -193,9 +193,9 @@ fn an_open_port_without_protection_needs_a_word_and_an_address_to_tell_others() 
 fn security_that_does_not_exist_yet_is_refused_and_not_ignored() {
     let file = "[tls]\npeer_mode = \"require\"\nkey_file = \"/k.pem\"\n[auth]\nmode = \"token\"\n";
     expect_test::expect![[r#"
-        tls.cert_file: is empty although TLS is on; give the PEM file of this node's certificate (default)
-        tls.ca_file: is empty although TLS is on; give the PEM file of the authority of the other JobTrackers (default)
-        tls.peer_names: is empty, and so are node.join and node.advertise; give the names of the JobTrackers' certificates (default)"#]]
+        tls.cert_file: is empty although TLS is enabled; set the PEM file of this node's certificate (default)
+        tls.ca_file: is empty although TLS is enabled; set the PEM file of the CA of the other JobTrackers (default)
+        tls.peer_names: is empty, and so are node.join and node.advertise; list the names in the JobTrackers' certificates (default)"#]]
     .assert_eq(&wrong(file));
 }
 
@@ -203,8 +203,8 @@ fn security_that_does_not_exist_yet_is_refused_and_not_ignored() {
 fn tokens_wait_until_both_ports_are_closed_to_strangers() {
     let open = "[listen]\nclient = \"10.0.0.1:5870\"\npeer = \"10.0.0.1:5871\"\ninsecure = true\n[auth]\nmode = \"token\"\n";
     expect_test::expect![[r#"
-        auth.mode: is "token", which needs tls.peer_mode = "require" first, since its port takes plain text beyond loopback (raftsman.toml:6)
-        auth.mode: is "token", which needs tls.client_mode = "require" first, since its port takes plain text beyond loopback (raftsman.toml:6)"#]].assert_eq(&wrong(open));
+        auth.mode: is "token", which requires tls.peer_mode = "require", because that port accepts plain text on a non-loopback address (raftsman.toml:6)
+        auth.mode: is "token", which requires tls.client_mode = "require", because that port accepts plain text on a non-loopback address (raftsman.toml:6)"#]].assert_eq(&wrong(open));
     let kinds = "[auth]\nscript_kinds = [\"sh\", \"\"]\n";
     expect_test::expect!["auth.script_kinds: is empty; give 1 to 64 printable characters (raftsman.toml:2)"]
         .assert_eq(&wrong(kinds));

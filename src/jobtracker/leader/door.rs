@@ -1,7 +1,8 @@
-//! Admission: how much may wait for the leader's loop and in its lanes.
+//! Admission control: limits the bytes that may wait in the leader's inbox and admission queues.
 //!
-//! Each lane is bounded in bytes; beyond its bound a call's answer is BUSY with a hint, a TaskTracker's stream is read no further,
-//! and lines of user code are dropped: at the door, before anything was promised.
+//! When a queue is full, a request is rejected with `BUSY` and a retry delay, a TaskTracker's stream is no
+//! longer read (backpressure), and job log lines are dropped. All of this happens before anything is
+//! acknowledged.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::pin::pin;
@@ -14,12 +15,12 @@ use tokio::time::Instant;
 use crate::domain::NodeGroup;
 pub use crate::machine::command_table::Lane;
 
-/// Places at which the requests of node groups are counted.
+/// The number of hash buckets in which request bytes are counted per node group.
 const SHARES: usize = 256;
 /// The most log lines in one command, in bytes. Replicas reject a command above 16 MiB, so it must never reach the log.
 const LOG_COMMAND_BYTES_MAX: usize = 12 << 20;
 
-/// How many bytes may wait in each lane.
+/// The capacity of each admission queue, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LaneBytes {
     pub drain: usize,
@@ -43,11 +44,11 @@ impl LaneBytes {
     }
 }
 
-/// The lane is full; try again soon.
+/// The admission queue is full. The caller should retry shortly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full;
 
-/// Bytes that wait, counted at the door.
+/// Counts the bytes in each admission queue and issues a permit for each admitted command.
 #[derive(Clone, Debug)]
 pub struct Door {
     bounds: LaneBytes,
@@ -57,14 +58,14 @@ pub struct Door {
 #[derive(Debug)]
 struct Used {
     bytes: [AtomicUsize; 3],
-    /// Bytes of requests by node group; few groups have their place in common.
+    /// The request bytes per node group. Groups whose names hash to the same bucket share a counter.
     shares: [AtomicUsize; SHARES],
-    /// How many wait for room.
+    /// The number of tasks that are waiting for capacity.
     waiting: AtomicUsize,
     left: Notify,
 }
 
-/// A command's weight in its lane, given back when it leaves.
+/// Reserves a command's bytes in its admission queue until it is dropped.
 #[derive(Debug)]
 pub struct Pass {
     used: Arc<Used>,
@@ -81,8 +82,10 @@ impl Door {
         Door { bounds, used: Arc::new(Used { bytes, shares, waiting, left }) }
     }
 
+    /// Reserves `bytes` in a queue without waiting.
+    ///
     /// # Errors
-    /// If the lane has no room for so many bytes; an empty lane lets anything in that fits a command.
+    /// Fails if the queue lacks the capacity. An empty queue admits anything that fits in one command.
     pub fn enter(&self, lane: Lane, bytes: usize) -> Result<Pass, Full> {
         if lane == Lane::Log && bytes > LOG_COMMAND_BYTES_MAX {
             return Err(Full);
@@ -91,11 +94,12 @@ impl Door {
         Ok(self.pass(lane, None, bytes))
     }
 
-    /// What clients ask for, of one node group or of none: of all that waits it may have as much as there is room left. So one
-    /// that floods the cluster gets half of the lane, two get a third each, and there is always room for others.
+    /// Reserves `bytes` for a client request. A node group (or the requests without one) may hold only as
+    /// many bytes as are still free in the queue. One group that floods the cluster therefore gets half of
+    /// the queue, two get a third each, and there is always capacity for others.
     ///
     /// # Errors
-    /// If there is no room for so many bytes.
+    /// Fails if the group's share or the queue lacks the capacity.
     pub fn enter_request(&self, group: Option<&NodeGroup>, bytes: usize) -> Result<Pass, Full> {
         let left = self.bounds.request.saturating_sub(self.used(Lane::Request));
         let place = place_of(group);
@@ -122,12 +126,13 @@ impl Door {
             let after = used.saturating_add(bytes);
             (used == 0 || after <= bound).then_some(after)
         };
-        // In one order with `waiting`, so that who finds no room is seen by who leaves.
+        // `SeqCst` orders this with `waiting`, so a task that releases a permit always sees a task that found
+        // the queue full.
         let entered = self.used.bytes[lane as usize].fetch_update(Ordering::SeqCst, Ordering::SeqCst, admit);
         entered.map(drop).map_err(|_| Full)
     }
 
-    /// Waits until the lane has room.
+    /// Waits until the queue has capacity, then reserves `bytes`.
     pub async fn wait(&self, lane: Lane, bytes: usize) -> Pass {
         if let Ok(pass) = self.enter(lane, bytes) {
             return pass;
@@ -143,19 +148,19 @@ impl Door {
         }
     }
 
-    /// Bytes that wait in a lane.
+    /// Returns the bytes that are reserved in a queue.
     pub fn used(&self, lane: Lane) -> usize {
         self.used.bytes[lane as usize].load(Ordering::Relaxed)
     }
 }
 
 impl Pass {
-    /// A pass without weight, for an earlier part of the message that this pass covers.
+    /// Returns a zero-byte permit for an earlier part of the message that this permit covers.
     pub(super) fn for_part(&self) -> Pass {
         Pass { used: Arc::clone(&self.used), lane: self.lane, share: None, bytes: 0, since: self.since }
     }
 
-    /// When it was let in.
+    /// Returns when the permit was issued.
     pub(super) fn since(&self) -> Instant {
         self.since
     }
@@ -173,7 +178,7 @@ impl Drop for Pass {
     }
 }
 
-/// Counts one that waits, as long as it does.
+/// Counts a task as waiting for capacity until it is dropped.
 struct Waiting<'a>(&'a Used);
 
 impl Waiting<'_> {
@@ -206,7 +211,7 @@ mod tests {
         let mut waiting = pin!(door.wait(Lane::Drain, 50));
         assert!(futures_util::poll!(waiting.as_mut()).is_pending());
         drop(second);
-        assert!(futures_util::poll!(waiting.as_mut()).is_pending(), "40 are too few");
+        assert!(futures_util::poll!(waiting.as_mut()).is_pending(), "40 free bytes are not enough");
         drop(first);
         let pass = waiting.await;
         assert_eq!((pass.bytes, door.used(Lane::Drain)), (50, 50));
@@ -215,12 +220,12 @@ mod tests {
     #[test]
     fn a_full_lane_refuses_and_lets_in_again_when_something_left() {
         let door = Door::new(LaneBytes { drain: 100, request: 100, log: 100 });
-        let first = door.enter(Lane::Request, 80).expect("it is empty");
+        let first = door.enter(Lane::Request, 80).expect("the queue is empty");
         assert_eq!(door.enter(Lane::Request, 30).map(|_| ()), Err(Full));
         assert_eq!(door.used(Lane::Request), 80);
         drop(first);
         let large = door.enter(Lane::Request, 500).map(|pass| pass.bytes);
-        assert_eq!(large, Ok(500), "an empty lane takes even what is larger than it");
+        assert_eq!(large, Ok(500), "an empty queue admits an oversized request");
     }
 
     #[test]
@@ -235,7 +240,7 @@ mod tests {
         let enter_all =
             |group| std::iter::from_fn(|| door.enter_request(Some(group), 10).ok()).collect::<Vec<_>>();
         let flooding = enter_all(&flood);
-        assert_eq!(flooding.len(), 50, "half of the lane");
+        assert_eq!(flooding.len(), 50, "half of the queue");
         let others = enter_all(&other);
         assert_eq!(others.len(), 25);
         assert!(door.enter_request(Some(&flood), 10).is_err());

@@ -1,19 +1,23 @@
-//! How many new jobs an entry takes of a node group that has a backlog.
+//! Limits how many new jobs each log entry accepts from a node group that has a backlog.
 //!
-//! A submit needs one entry, and a TaskTracker's slot is used again after three or four. So where the processors are all busy, submits
-//! would outrun starts. What is ready then goes to the disk and is read again, and a third fewer jobs end. A share of each entry
-//! holds them back just there: where there is time to spare entries are many, and one that would be empty takes the next submit anyway.
+//! A submission needs one entry, but reusing a TaskTracker slot takes three or four. When the CPUs are
+//! saturated, submissions would therefore outpace starts. Ready runs then get flushed to disk and read back,
+//! and throughput drops by a third. A quota per entry throttles submissions only in that situation: with
+//! spare CPU there are many entries, and an entry that would otherwise be empty always takes the next
+//! submission.
 
 use std::collections::BTreeMap;
 
 use crate::domain::NodeGroup;
 
-/// Jobs an entry, on average. Under overload half as many did no better, and twice as many worse.
+/// The average number of jobs per entry. Under overload, half this value performed no better and twice this
+/// value performed worse.
 const SHARE: usize = 256;
-/// A submit is never cut, so a large one uses up the share of the next entries: of so many at most.
+/// A submission is never split, so a large one also uses up the quota of later entries, but of at most this
+/// many.
 const ENTRIES_MAX: usize = 8;
 
-/// Jobs that node groups have had, and that count against the entry that fills.
+/// The jobs of each node group that count against the quota of the current entry.
 #[derive(Debug, Default)]
 pub(super) struct Intake(BTreeMap<NodeGroup, usize>);
 

@@ -1,6 +1,8 @@
-//! Commands wait in lanes until an entry has room, the urgent ones first: completions and time come before dispatches, those
-//! before submits, those before logs, so that a full system drains. What clients ask for waits in [`Turns`], and for its
-//! [`Intake`]. Not here: how much may wait, which is the [door](super::door)'s.
+//! The admission queues, in which commands wait for a log entry.
+//!
+//! Entries are filled in priority order, so that an overloaded cluster drains: completions and time updates,
+//! then client requests, then logs. Client requests wait in a [`FairQueue`] and are subject to the
+//! [`SubmitThrottle`]. `AdmissionControl` limits the size of the queues.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,16 +15,17 @@ use crate::jobtracker::session::{ExecutionResult, FromTracker};
 use crate::machine::Command;
 use crate::machine::codec::encoded_len;
 
-/// Commands in one entry.
+/// The maximum number of commands in one entry.
 const ENTRY_COMMANDS_MAX: usize = 4096;
-/// Bytes in one entry; a single larger command still goes, alone.
+/// The maximum size of an entry. A larger command gets an entry of its own.
 const ENTRY_BYTES_MAX: usize = 1 << 20;
-/// What a command weighs beside its payloads, roughly.
+/// The approximate size of a command without its payloads.
 const COMMAND_BYTES: usize = 128;
 /// The allowance for one job, result or log line beyond its encoded size.
 const ITEM_BYTES: usize = 64;
 
-/// What a message of a session weighs until what it asks for is applied, and in which lane.
+/// Returns the admission queue for a TaskTracker's message, and the bytes that it reserves there until it is
+/// applied.
 pub fn weight_of(message: &FromTracker) -> (Lane, usize) {
     let ids = |count: usize| (Lane::Drain, COMMAND_BYTES + 16 * count);
     match message {
@@ -54,9 +57,10 @@ pub fn weight(command: &Command) -> usize {
     COMMAND_BYTES + encoded_len(command) + ITEM_BYTES * items
 }
 
-/// Commands that wait for an entry, each with whoever wants to know what became of it.
+/// The commands that wait for an entry. Each is paired with its origin, which receives the result.
 #[derive(Debug)]
 pub(super) struct Lanes<O> {
+    /// The completion queue, which has the highest priority.
     drain: VecDeque<(Command, O)>,
     requests: Turns<(Command, O)>,
     intake: Intake,
@@ -80,7 +84,8 @@ impl<O> Lanes<O> {
         }
     }
 
-    /// Moves the logs of some origins to the end of what drains; they keep their order.
+    /// Moves the log commands of the matching origins to the end of the completion queue, preserving their
+    /// order.
     pub(super) fn promote_logs(&mut self, which: impl Fn(&O) -> bool) {
         for (command, origin) in std::mem::take(&mut self.log) {
             let lane = if which(&origin) { &mut self.drain } else { &mut self.log };
@@ -88,7 +93,7 @@ impl<O> Lanes<O> {
         }
     }
 
-    /// As many waiting commands as fit into one entry, the urgent lanes first.
+    /// Removes as many commands as fit into one entry, in priority order.
     pub(super) fn take_entry(&mut self, has_backlog: impl Fn(&NodeGroup) -> bool) -> Vec<(Command, O)> {
         let mut entry = Room { taken: Vec::new(), bytes: 0 };
         if entry.take_all(&mut self.drain) && self.take_requests(&mut entry, has_backlog) {
@@ -101,7 +106,7 @@ impl<O> Lanes<O> {
         entry.taken
     }
 
-    /// False if the entry is full.
+    /// Adds client requests to the entry. Returns false if the entry is full.
     fn take_requests(&mut self, entry: &mut Room<O>, has_backlog: impl Fn(&NodeGroup) -> bool) -> bool {
         while let Some(weight) = self.requests.next_weight() {
             let has_had =
@@ -122,20 +127,21 @@ impl<O> Lanes<O> {
         true
     }
 
+    /// Removes and returns all queued commands.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = (Command, O)> {
         let requests = std::mem::take(&mut self.requests);
         self.drain.drain(..).chain(requests.into_all()).chain(self.log.drain(..))
     }
 }
 
-/// An entry that fills.
+/// An entry that is being filled.
 struct Room<O> {
     taken: Vec<(Command, O)>,
     bytes: usize,
 }
 
 impl<O> Room<O> {
-    /// Whether one more of this weight goes in; then it is counted.
+    /// Reserves space for a command of this weight, and returns whether it fits.
     fn has(&mut self, weight: usize) -> bool {
         let full = self.taken.len() >= ENTRY_COMMANDS_MAX || self.bytes + weight > ENTRY_BYTES_MAX;
         let fits = !full || self.taken.is_empty();
@@ -143,7 +149,7 @@ impl<O> Room<O> {
         fits
     }
 
-    /// False if some of the lane did not go in.
+    /// Moves commands from `queue` into the entry. Returns false if not all of them fit.
     fn take_all(&mut self, lane: &mut VecDeque<(Command, O)>) -> bool {
         while lane.front().is_some_and(|(command, _)| self.has(weight(command))) {
             self.taken.extend(lane.pop_front());
@@ -152,7 +158,8 @@ impl<O> Room<O> {
     }
 }
 
-/// Whose turn a request takes: of submits in bulk that of the first job. Acts on what is there take turns of their own.
+/// Returns the node group under which a request is queued. A batch submission uses the group of its first
+/// job. All other requests return `None` and share one queue.
 pub fn group_of(command: &Command) -> Option<&NodeGroup> {
     jobs_of(command).first().map(|job| &job.node_group)
 }
@@ -225,7 +232,7 @@ mod tests {
         assert!((ENTRY_BYTES_MAX / 2..=ENTRY_BYTES_MAX).contains(&bytes), "{bytes} bytes");
     }
 
-    /// Who is in the next entry, where `flood` has a backlog.
+    /// Returns the origins in the next entry, given that the group `flood` has a backlog.
     fn next(lanes: &mut Lanes<&'static str>) -> Vec<&'static str> {
         lanes.take_entry(|group| group.as_str() == "flood").into_iter().map(|(_, who)| who).collect()
     }

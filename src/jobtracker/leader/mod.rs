@@ -1,7 +1,8 @@
-//! The leader's loop: one task owns the term's soft state; `select` is its only await, and it never awaits a proposal.
+//! The leader's event loop. One task owns the soft state of the term. It awaits only in `select` and never
+//! blocks on a proposal.
 //!
-//! Proposals gather while entries are in flight, at most two; when idle there is no linger. What came of an entry goes
-//! out only after it was committed and applied.
+//! At most two entries are in flight, and new commands are batched meanwhile. An idle leader proposes
+//! immediately. The results of an entry are sent only after it is committed and applied.
 
 mod door;
 mod intake;
@@ -36,29 +37,31 @@ use crate::store::{State, blocking};
 use leading::{Leading, Proposed};
 use slow::Way;
 
-/// Entries that may be under way at once: one is synced while the next gathers. One, three or four are no faster.
+/// The maximum number of entries in flight: one is synced while the next is filled. One, three or four are no
+/// faster.
 const IN_FLIGHT_MAX: usize = 2;
-/// Messages taken at a time before proposals are looked at again.
+/// The maximum number of messages to handle before the loop proposes again.
 const MESSAGES_MAX: usize = 4096;
-/// A loop that comes round this late was frozen: it sleeps half a second at most.
+/// The loop sleeps for at most half a second, so a gap of this length means that the process was suspended.
 const FROZEN: Duration = Duration::from_secs(2);
-/// The longest sleep, so that a clock that jumps is seen soon.
+/// The longest sleep, so that a clock jump is noticed quickly.
 const SLEEP_MAX: Duration = Duration::from_millis(500);
 
-/// The way to the loop of one term.
+/// A handle for sending messages to the leader's loop during one term.
 #[derive(Clone, Debug)]
 pub struct LeaderHandle {
     pub term: u64,
     pub door: Door,
-    /// Bounded by the door: each message of a call or a session has its pass until it is applied; a stream has one hello.
+    /// Admission control bounds this channel: each message of a request or session holds a permit until it is
+    /// applied, and each stream sends only one hello.
     pub messages: mpsc::UnboundedSender<ToLeader>,
 }
 
-/// What is overdue when the loop is about to sleep waits for an entry that is under way, and its end wakes the loop. A
-/// leader without a majority would spin.
+/// The sleep time when work is already overdue. Such work is waiting for an in-flight entry, whose completion
+/// wakes the loop. Without this minimum, a leader that has no majority would spin.
 const OVERDUE_AGAIN: Duration = Duration::from_millis(1);
 
-/// What the loop works with.
+/// The dependencies and settings of the leader's loop.
 #[derive(Clone, Debug)]
 pub(super) struct Desk {
     pub(super) raft: RaftNode,
@@ -66,17 +69,18 @@ pub(super) struct Desk {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) patience: Patience,
     pub(super) lane_bytes: LaneBytes,
-    /// How often the series of the groups get a row.
+    /// The interval between the rows of the node groups' time series.
     pub(super) stats_every: Millis,
     /// Whether the disk of the data directory is nearly full.
     pub(super) disk_low: Arc<AtomicBool>,
     pub(super) slow: Arc<Slow>,
 }
 
-/// Leads whenever this node is the leader; shows the way to the loop in `shown`. Ends when consensus does.
+/// Runs the leader's loop whenever this node is the leader, and publishes its handle in `handle`. Returns
+/// when Raft stops.
 ///
 /// # Errors
-/// If storage fails, and then the node must stop.
+/// Fails on a storage error, after which the node must stop.
 pub(super) async fn run(desk: Desk, shown: watch::Sender<Option<LeaderHandle>>) -> Result<(), BaseError> {
     let mut leadership = desk.raft.leadership();
     loop {
@@ -115,14 +119,14 @@ async fn lead(
         in_flight: FuturesOrdered::new(),
     };
     let took = desk.clock.monotonic().saturating_duration_since(began);
-    tracing::info!(term, ?took, "this JobTracker leads");
+    tracing::info!(term, ?took, "this JobTracker became the leader");
     shown.send_replace(Some(LeaderHandle { term, door: Door::new(desk.lane_bytes), messages }));
     failpoint!("leader::recovered");
     let outcome = office.work(term, leadership).await;
     failpoint!("leader::before_step_down");
     shown.send_replace(None);
     office.close().await;
-    tracing::info!(term, "this JobTracker no longer leads");
+    tracing::info!(term, "this JobTracker is no longer the leader");
     outcome
 }
 
@@ -130,7 +134,7 @@ type InFlight = std::pin::Pin<
     Box<dyn Future<Output = (Proposed, tokio::time::Instant, Result<Applied, ProposeError>)> + Send>,
 >;
 
-/// One term's work.
+/// The event loop of one leader term.
 struct Office<'a> {
     desk: &'a Desk,
     leading: Leading,
@@ -150,7 +154,7 @@ impl Office<'_> {
         loop {
             let now = self.now();
             if now.saturating_duration_since(seen) > FROZEN {
-                tracing::warn!(away = ?now.saturating_duration_since(seen), "this process was frozen");
+                tracing::warn!(away = ?now.saturating_duration_since(seen), "the process was suspended or stalled");
                 self.leading.thawed(now);
             }
             seen = now;
@@ -209,7 +213,7 @@ impl Office<'_> {
         }
     }
 
-    /// On a thread of its own: the calendar may take milliseconds.
+    /// Plans periodic jobs on a blocking thread, because calendar calculations can take milliseconds.
     fn ask_calendar(&mut self) -> Result<(), BaseError> {
         let unplanned: Vec<Unplanned> = self.leading.take_unplanned(self.desk.clock.monotonic())?;
         if unplanned.is_empty() {
@@ -221,23 +225,23 @@ impl Office<'_> {
                 unplanned.iter().filter_map(|unplanned| planner::plan_surely(unplanned, now)).collect()
             };
             if let Ok(plans) = blocking(plan).await {
-                // A term that is over needs no plan.
+                // If the term has ended, the plan is no longer needed.
                 let _ = own.send(ToLeader::Planned(plans));
             }
         });
         Ok(())
     }
 
-    /// On a thread of its own too: it reads thousands of jobs from disk.
+    /// Searches for old runs on a blocking thread, because the search reads thousands of jobs from disk.
     fn search_old_runs(&mut self) {
         if !self.leading.begin_search() {
             return;
         }
         let (own, machine) = (self.own.clone(), Arc::clone(self.desk.state.machine()));
         tokio::spawn(async move {
-            // A disk that fails here fails `Expire` as well, and that ends the node.
+            // A disk failure here also fails `Expire`, which stops the node.
             let found = blocking(move || search(&machine).ok().flatten()).await;
-            // A term that is over forgets nothing.
+            // If the term has ended, the result is no longer needed.
             let _ = own.send(ToLeader::Found(found.ok().flatten()));
         });
     }
@@ -249,7 +253,8 @@ impl Office<'_> {
         if until.is_zero() { OVERDUE_AGAIN } else { until }
     }
 
-    /// Tells everybody what is known; what is in flight may still be committed, so it is waited for.
+    /// Ends the term and fails the queued commands. In-flight entries may still commit, so a background task
+    /// awaits their results.
     async fn close(mut self) {
         self.inbox.close();
         while let Ok(message) = self.inbox.try_recv() {

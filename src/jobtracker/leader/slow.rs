@@ -1,5 +1,6 @@
-//! The slowest entries of each minute while this node leads, and what each waited for. What clients and TaskTrackers ask for goes
-//! through entries of the log, so these are the jobs that started late, and the calls that were answered late.
+//! Records the slowest log entries of each minute while this node is the leader, with a breakdown of their
+//! latency. All client and TaskTracker requests go through the log, so these entries explain late job starts
+//! and slow responses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,29 +12,29 @@ use crate::domain::{Millis, Timestamp};
 use crate::machine::stats::minute_of;
 use crate::store::Pace;
 
-/// Entries that are kept of a minute.
+/// The number of entries retained per minute.
 const OF_A_MINUTE: usize = 10;
 const MINUTES: usize = 60;
 
-/// The parts of an entry's way; they add up to all of it.
+/// The phases of an entry's latency. They add up to the total.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Parts {
-    /// Until it was proposed: entries before it were under way.
+    /// Waiting to be proposed while earlier entries were in flight.
     pub queue: Duration,
-    /// Until this node's log had it on disk.
+    /// Syncing to this node's log.
     pub disk: Duration,
-    /// Until a majority had it.
+    /// Replicating to a majority.
     pub peers: Duration,
-    /// Until the tables had room, since what changed before was still being written to disk.
+    /// Waiting for write buffer space while earlier changes were being flushed.
     pub room: Duration,
-    /// Until it, and what was applied before it, was.
+    /// Applying this entry and the ones before it.
     pub apply: Duration,
-    /// Until answers and jobs were on their way.
+    /// Sending the responses and the dispatched jobs.
     pub answer: Duration,
 }
 
 impl Parts {
-    /// Each with its name.
+    /// Returns each phase with the name under which the API reports it.
     pub fn named(&self) -> [(&'static str, Duration); 6] {
         let Parts { queue, disk, peers, room, apply, answer } = *self;
         [
@@ -46,7 +47,7 @@ impl Parts {
         ]
     }
 
-    /// What took longest.
+    /// Returns the name of the longest phase.
     pub fn longest(&self) -> &'static str {
         self.named().into_iter().max_by_key(|(_, took)| *took).map_or("", |(name, _)| name)
     }
@@ -55,7 +56,7 @@ impl Parts {
         let (proposed, committed) = (way.proposed, pace.committed.max(way.proposed));
         let synced =
             pace.synced.filter(|synced| *synced <= committed).map_or(proposed, |at| at.max(proposed));
-        // While the one before it was applied it may have been committed already.
+        // This entry may already have been committed while the previous one was being applied.
         let behind = before.map_or(Duration::ZERO, |before| {
             before.applied.min(committed).saturating_duration_since(before.committed.max(synced))
         });
@@ -70,18 +71,19 @@ impl Parts {
     }
 }
 
-/// What the leader's loop knows of an entry.
+/// The timestamps that the leader's loop records for an entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Way {
-    /// When the first thing in it was asked for.
+    /// When the entry's earliest command was admitted.
     pub(super) came: Instant,
     pub(super) proposed: Instant,
     pub(super) answered: Instant,
 }
 
+/// A slow log entry with its latency breakdown.
 #[derive(Clone, Copy, Debug)]
 pub struct SlowEntry {
-    /// When all of it was answered.
+    /// When the last response was sent.
     pub at: Timestamp,
     pub index: u64,
     pub commands: usize,
@@ -89,12 +91,13 @@ pub struct SlowEntry {
     pub parts: Parts,
 }
 
-/// See the module.
+/// The slowest entries of each minute of the last hour.
 #[derive(Debug, Default)]
 pub struct Slow(Mutex<BTreeMap<Timestamp, Vec<SlowEntry>>>);
 
 impl Slow {
-    /// `pace` tells of entries by their index.
+    /// Records an entry if it is among the slowest of its minute. `timings` looks up the apply timings of an
+    /// entry by its index.
     pub(super) fn note(
         &self,
         at: Timestamp,
@@ -120,7 +123,7 @@ impl Slow {
         }
     }
 
-    /// Those since a time, the slowest first.
+    /// Returns the entries recorded since `from`, slowest first.
     pub fn since(&self, from: Timestamp) -> Vec<SlowEntry> {
         let minutes = self.0.lock();
         let mut entries: Vec<SlowEntry> =
@@ -129,7 +132,7 @@ impl Slow {
         entries
     }
 
-    /// How far back it goes at most.
+    /// How far back the records go.
     pub const REACH: Millis = Millis::from_secs(60 * MINUTES as u64);
 }
 
@@ -139,7 +142,7 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    /// An entry that came after so many ms, and was proposed, durable, committed, let in, applied and answered so long after.
+    /// Builds an entry that was admitted after `received` ms. `steps` holds the duration of each phase in ms.
     fn entry(start: Instant, came: u32, steps: [u32; 6]) -> (Way, Pace) {
         let mut at = start + came * MS;
         let [proposed, synced, committed, had_room, applied, answered] = steps.map(|step| {
@@ -170,7 +173,7 @@ mod tests {
         let (way, pace) = entry(start, 1, [1, 2, 78, 0, 1, 1]);
         let parts = Parts::of(way, pace, Some(before));
         assert_eq!((parts.longest(), parts.peers, parts.apply), ("apply", Duration::ZERO, 79 * MS));
-        // The others had it before this node's disk.
+        // The followers had the entry before this node synced it.
         let parts = Parts::of(way, Pace { synced: None, ..pace }, None);
         assert_eq!((parts.disk, parts.peers), (Duration::ZERO, 80 * MS));
     }
@@ -181,7 +184,7 @@ mod tests {
         let minute = |minute: u64| Timestamp::from_millis(minute * 60_000);
         for at in 0..100 {
             for index in 0..30 {
-                let took = u32::try_from(index * 7 % 30).expect("it is small");
+                let took = u32::try_from(index * 7 % 30).expect("the value is below 30");
                 let (way, pace) = entry(start, 0, [took, 0, 0, 0, 0, 0]);
                 slow.note(minute(at), (index, 1), way, |_| Some(pace));
             }

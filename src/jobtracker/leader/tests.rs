@@ -1,4 +1,4 @@
-//! A leader's term without consensus: what it closes into entries is applied at once, or refused, as the story says.
+//! Tests a leader term without Raft. Each scenario applies or rejects the proposed entries directly.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::machine::command::{Cancel, JobRef, RaiseLevel, RequestKey, SetLimits,
 use crate::machine::limits::Limits;
 use crate::machine::{Base, BaseError, Command, Machine, RawRow, Reply, level};
 
-/// Nothing is ever flushed.
+/// An empty base store, to which nothing is ever flushed.
 #[derive(Debug)]
 struct Nothing;
 
@@ -66,42 +66,42 @@ impl Term {
         let minute = Millis::from_secs(60);
         let disk_low = Arc::new(AtomicBool::new(false));
         let told = Arc::clone(&disk_low);
-        let leading = Leading::recover(1, Arc::clone(&machine), patience, minute, told, now).expect("memory");
+        let leading = Leading::recover(1, Arc::clone(&machine), patience, minute, told, now).expect("in-memory storage cannot fail");
         Term { machine, leading, disk_low, door: Door::new(LaneBytes::default()), now, at, next_stream: 1 }
     }
 
-    /// The next leader: it knows only the tables.
+    /// Starts the next leader's term, which has only the tables.
     fn next(self) -> Term {
         Term::of(self.machine, self.at)
     }
 
     fn say(&mut self, message: ToLeader) {
-        self.leading.handle(self.now, message).expect("memory");
+        self.leading.handle(self.now, message).expect("in-memory storage cannot fail");
     }
 
-    /// Commits what there is to propose until there is nothing more, and says what that was.
+    /// Commits entries until nothing is left to propose, and returns their commands.
     fn commit(&mut self) -> Vec<Command> {
         std::iter::from_fn(|| self.commit_entry()).flatten().collect()
     }
 
-    /// Commits one entry, if there is something to propose, and says what it was.
+    /// Commits one entry, if there is anything to propose, and returns its commands.
     fn commit_entry(&mut self) -> Option<Vec<Command>> {
         let (entry, proposed) = self.leading.close_entry(self.now, self.at)?;
         let applied = {
             let mut machine = self.machine.write();
             let index = machine.applied_index() + 1;
-            machine.apply(index, &entry).expect("memory")
+            machine.apply(index, &entry).expect("in-memory storage cannot fail")
         };
-        self.leading.applied(self.now, proposed, Ok(applied)).expect("memory");
+        self.leading.applied(self.now, proposed, Ok(applied)).expect("in-memory storage cannot fail");
         Some(entry.commands)
     }
 
     fn ask(&mut self, command: Command) -> Reply {
-        let pass = self.door.enter(Lane::Request, lanes::weight(&command)).expect("there is room");
+        let pass = self.door.enter(Lane::Request, lanes::weight(&command)).expect("the queue has capacity");
         let (reply, mut answer) = oneshot::channel();
         self.say(ToLeader::Propose { lane: Lane::Request, command, pass, reply });
         self.commit();
-        match answer.try_recv().expect("it is answered") {
+        match answer.try_recv().expect("the command has a result") {
             Outcome::Applied { reply, .. } => reply,
             other => panic!("{other:?}"),
         }
@@ -125,17 +125,18 @@ impl Term {
         self.ask(Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }))
     }
 
-    /// A TaskTracker with two slots says hello; its stream's number and what it is told.
+    /// Delivers a message from a TaskTracker's stream.
     fn hear(&mut self, stream: u64, what: FromTracker) {
-        let pass = self.door.enter(Lane::Drain, 1).expect("it has room");
+        let pass = self.door.enter(Lane::Drain, 1).expect("the queue has capacity");
         self.say(ToLeader::From { stream, what, pass });
     }
 
+    /// Connects a TaskTracker with two slots. Returns its stream number and the receiver of its messages.
     fn hello(&mut self, running: &[ExecutionId]) -> (u64, mpsc::Receiver<ToTracker>) {
         self.hello_of("g", 7, running)
     }
 
-    /// A start of the TaskTracker `w1` of a group.
+    /// Connects the TaskTracker `w1` of `group` with the given start number.
     fn hello_of(
         &mut self,
         group: &str,
@@ -173,7 +174,7 @@ impl Term {
 
 fn job(task: &str) -> JobSpec {
     let names = (NodeGroup::new("g"), TaskId::new(task), Kind::new("k"));
-    let (Ok(group), Ok(task), Ok(kind)) = names else { panic!("names") };
+    let (Ok(group), Ok(task), Ok(kind)) = names else { panic!("invalid test names") };
     JobSpec::new(group, task, kind)
 }
 
@@ -213,7 +214,7 @@ fn whoever_was_full_when_it_came_back_gets_work_again_with_its_first_result() {
     term.commit();
     ["a", "b", "c"].iter().for_each(|task| term.submit(task));
     let running = pushed(&mut inbox);
-    assert_eq!(running.len(), 2, "as many as it has slots");
+    assert_eq!(running.len(), 2, "one run per slot");
 
     let mut term = term.next();
     let (stream, mut inbox) = term.hello(&running);
@@ -239,9 +240,9 @@ fn what_was_cancelled_before_its_push_arrived_is_not_pushed_again() {
     let mut term = term.next();
     let (_, mut inbox) = term.hello(&[]);
     term.commit();
-    assert_eq!(pushed(&mut inbox), [], "the answer was that nothing more of it runs");
+    assert_eq!(pushed(&mut inbox), [], "a cancelled run must not be pushed");
     let machine = term.machine.read();
-    assert_eq!(machine.tables().indexes().executing(), 0, "and it has its fate");
+    assert_eq!(machine.tables().indexes().executing(), 0, "the run must have reached its final state");
 }
 
 #[test]
@@ -297,7 +298,7 @@ fn a_leader_that_is_refused_by_consensus_rests_before_it_tries_again() {
     let mut term = Term::begin();
     let (_, _inbox) = term.hello(&[]);
     let (_, proposed) = term.leading.close_entry(term.now, term.at).expect("the hello");
-    term.leading.applied(term.now, proposed, Err(Outcome::NotApplied)).expect("memory");
+    term.leading.applied(term.now, proposed, Err(Outcome::NotApplied)).expect("in-memory storage cannot fail");
     let (_, _inbox) = term.hello(&[]);
     assert!(term.leading.close_entry(term.now, term.at).is_none());
     assert!(term.leading.next_tick() > term.now);
@@ -314,7 +315,7 @@ fn forgetting_waits_while_a_backlog_is_worked_off_unless_the_disk_is_nearly_full
         let (stream, mut inbox) = term.hello(&[]);
         term.commit();
         let running = pushed(&mut inbox);
-        // It is time ten seconds after the term began.
+        // The first cleanup is due ten seconds after the term began.
         term.now += Duration::from_millis(9_999);
         term.hear(stream, success(running[0]));
         term.commit();
@@ -361,14 +362,14 @@ fn old_runs_are_searched_for_one_search_at_a_time_where_all_nodes_know_forget() 
         term.leading.tick(term.now);
         (term.leading.begin_search(), term.commit().contains(&Command::Expire))
     };
-    assert_eq!(is_searched(&mut term, "a"), (false, true), "an older node would stop at it");
+    assert_eq!(is_searched(&mut term, "a"), (false, true), "older nodes cannot apply the search result");
     term.ask(Command::RaiseLevel(RaiseLevel { to: level::FORGET }));
     assert_eq!(is_searched(&mut term, "b"), (true, false));
-    assert_eq!(is_searched(&mut term, "c"), (false, false), "it would find the same");
+    assert_eq!(is_searched(&mut term, "c"), (false, false), "a second search would find the same runs");
     term.say(ToLeader::Found(None));
-    let (_, proposed) = term.leading.close_entry(term.now, term.at).expect("what is found is proposed");
-    term.leading.applied(term.now, proposed, Err(Outcome::Unknown)).expect("memory");
-    assert_eq!(is_searched(&mut term, "d"), (true, false), "whatever became of the last one");
+    let (_, proposed) = term.leading.close_entry(term.now, term.at).expect("the search result is proposed");
+    term.leading.applied(term.now, proposed, Err(Outcome::Unknown)).expect("in-memory storage cannot fail");
+    assert_eq!(is_searched(&mut term, "d"), (true, false), "an unknown outcome also ends the search");
     term.say(ToLeader::Found(None));
     assert!(term.commit().contains(&Command::Expire));
 }
@@ -384,13 +385,13 @@ fn a_tasktracker_cannot_end_what_another_group_executes() {
     term.hear(stranger, success(running[0]));
     term.hear(stranger, FromTracker::Returned { executions: running.clone(), began: false });
     term.commit();
-    assert_eq!(term.machine.read().tables().indexes().executing(), 1, "it is not theirs");
+    assert_eq!(term.machine.read().tables().indexes().executing(), 1, "another TaskTracker must not end the execution");
     term.hear(owner, success(running[0]));
     term.commit();
     assert_eq!(term.machine.read().tables().indexes().executing(), 0);
 }
 
-/// Else what ends its TaskTracker takes the same neighbours along each time, until all of them are dead.
+/// Otherwise a poison job would crash the same unrelated runs each time, until all of them are dead.
 #[test]
 fn what_was_taken_back_twice_runs_alone() {
     let mut term = Term::begin();
@@ -399,14 +400,14 @@ fn what_was_taken_back_twice_runs_alone() {
     ["a", "b"].iter().for_each(|task| term.submit(task));
     assert_eq!(pushed(&mut inbox).len(), 2);
     for (start, together) in [(8, 2), (9, 1)] {
-        // Its process died: the next one knows nothing of them.
+        // The process died, and its successor does not know these executions.
         term.say(ToLeader::Detached { stream });
         (stream, inbox) = term.hello_of("g", start, &[]);
         term.commit();
         assert_eq!(pushed(&mut inbox).len(), together, "start {start}");
     }
     term.submit("c");
-    assert_eq!(pushed(&mut inbox), [], "it gets no company later either");
+    assert_eq!(pushed(&mut inbox), [], "a quarantined TaskTracker receives no later runs either");
 }
 
 #[test]

@@ -1,25 +1,27 @@
-//! Who is next: what waits for several node groups, in turns. A group that asks for much waits for itself, not the others for it.
+//! Deficit round robin across node groups. Each group gets a 16 KiB quantum per round, so a busy group delays
+//! only its own requests.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::domain::NodeGroup;
 
-/// What a group may have in a turn. One that wants more at once saves up its turns.
+/// The bytes that a group may send per round. A group with a larger item accumulates its quantum over several
+/// rounds.
 const TURN_BYTES: usize = 16 << 10;
 
-/// Of the same group, or of none, what came first goes first.
+/// A fair queue over node groups. Items of the same group, or without a group, are served in FIFO order.
 #[derive(Debug)]
 pub(super) struct Turns<T> {
-    /// Whose turn comes when; just those of whom something waits.
+    /// The round-robin order of the groups that have queued items.
     order: VecDeque<Option<NodeGroup>>,
-    /// Who is out of that order for a moment.
+    /// The groups that are temporarily excluded from the rotation.
     aside: Vec<Option<NodeGroup>>,
     lines: BTreeMap<Option<NodeGroup>, Line<T>>,
 }
 
 #[derive(Debug)]
 struct Line<T> {
-    /// What is left of its turn.
+    /// The group's deficit counter: the bytes that it may still send.
     bytes: usize,
     waiting: VecDeque<(usize, T)>,
 }
@@ -40,7 +42,7 @@ impl<T> Turns<T> {
         self.lines.insert(group, Line { bytes: TURN_BYTES, waiting: VecDeque::from([(weight, one)]) });
     }
 
-    /// What the next one weighs.
+    /// Advances to the next group that may send, and returns the weight of its first item.
     pub(super) fn next_weight(&mut self) -> Option<usize> {
         loop {
             let line = self.lines.get_mut(self.order.front()?)?;
@@ -53,12 +55,12 @@ impl<T> Turns<T> {
         }
     }
 
-    /// Whose turn it is after [`Turns::next_weight`].
+    /// Returns the group that [`FairQueue::next_weight`] selected.
     pub(super) fn next_group(&self) -> Option<&NodeGroup> {
         self.order.front()?.as_ref()
     }
 
-    /// That group has no turn until [`Turns::call_back`].
+    /// Excludes the selected group from the rotation until [`FairQueue::resume_all`].
     pub(super) fn set_aside(&mut self) {
         self.aside.extend(self.order.pop_front());
     }

@@ -1,5 +1,8 @@
-//! First answers to requests, in memory, so that a request that comes again is not done again: not while it is under way
-//! either. What surely was not done is forgotten at once; else an answer stays for the window, and while there is room.
+//! An in-memory response cache that makes requests idempotent. A retry gets the first response, and waits for
+//! it if the request is still in flight.
+//!
+//! A request that definitely had no effect is removed immediately, so that it can be retried. Other responses
+//! stay until the deduplication window ends or the cache is full.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
@@ -13,17 +16,18 @@ use tokio::time::Instant;
 use crate::domain::RequestId;
 use crate::machine::command::Fingerprint;
 
-/// What people and scripts ask for in a day, many times over; some megabytes.
+/// Many times the daily number of requests from operators and scripts, at a cost of a few megabytes.
 const ANSWERS_MAX: usize = 20_000;
 
-/// The answers of one kind. Cloning is cheap, and the clones are the same.
+/// A cache for responses of type `A`. Clones are cheap and share their state.
 #[derive(Debug)]
 pub struct Answers<A>(Arc<Mutex<Known<A>>>);
 
 #[derive(Debug)]
 struct Known<A> {
     first: BTreeMap<RequestId, First<A>>,
-    /// When each came, the oldest first; of one that was forgotten since, another may be there.
+    /// Request ids in order of arrival. An id may be stale if its request was removed and has arrived again
+    /// since.
     came: VecDeque<(Instant, RequestId)>,
 }
 
@@ -31,19 +35,20 @@ struct Known<A> {
 struct First<A> {
     came: Instant,
     asks: Fingerprint,
-    /// `None` while it is under way.
+    /// `None` while the request is in flight.
     answer: watch::Receiver<Option<A>>,
 }
 
-/// What a request got.
+/// The result of running a request through the cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answered<A> {
+    /// The request was new and has been executed.
     Now(A),
-    /// It had come before, and this was its answer.
+    /// The request is a retry, and this is its first response.
     Again(A),
-    /// Something else was asked for under this id.
+    /// The id was already used for a different request.
     Mismatch,
-    /// It was begun and ended without an answer.
+    /// The operation started but ended without a response.
     Lost,
 }
 
@@ -59,18 +64,19 @@ impl<A> Clone for Answers<A> {
     }
 }
 
-/// A request as it is known when it comes again.
+/// The id and fingerprint by which a retry is recognized.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
     pub id: RequestId,
     pub asks: Fingerprint,
-    /// How long its answer is remembered.
+    /// How long the response is cached.
     pub window: Duration,
 }
 
 impl<A: Clone + Send + Sync + 'static> Answers<A> {
-    /// Does `act` unless the request came before. It goes on though nobody waits for it any more, since its caller may ask
-    /// again elsewhere; `was_not_done` tells of an answer whether the next one who asks shall try again.
+    /// Runs `operation` unless the request has been seen before. The operation continues even if the caller
+    /// stops waiting, because the caller may retry through another node. `was_not_done` decides whether a
+    /// response is discarded so that a retry runs again.
     pub async fn once(
         &self,
         named: Named,
@@ -106,7 +112,7 @@ impl<A: Clone + Send + Sync + 'static> Answers<A> {
 }
 
 impl<A> Known<A> {
-    /// What is known of the request; if nothing, it is under way from now on.
+    /// Returns the existing entry for the request, or registers the request as in flight and returns `None`.
     fn seen_or_begun(
         &mut self,
         named: &Named,

@@ -7,10 +7,10 @@ use super::{JobTracker, NodeOptions};
 use crate::refusals::Refusals;
 use crate::tls::{self, Dialer, Files, InUse, Mode, Names, Port, TlsError};
 
-/// Files are checked this often even if nobody connects, so that a failed renewal is logged.
+/// The files are checked this often even without new connections, so that a failed renewal is logged.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Everything that presents a certificate. Clones share their state.
+/// The listeners and the dialer that present a certificate. Clones share their state.
 #[derive(Clone, Debug)]
 pub(super) struct Certificates {
     pub(super) client_port: Port,
@@ -18,22 +18,23 @@ pub(super) struct Certificates {
     peer_dialer: Dialer,
 }
 
-/// The certificate of one port.
+/// The status of one port's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CertificateStatus {
     /// `client` or `peer`.
     pub(crate) port: &'static str,
-    /// Of the certificate in use, which may be older than the files.
+    /// The days until the certificate in use expires. That certificate may be older than the files.
     pub(crate) days_left: Option<u32>,
     /// Why the current files cannot be used, or why peers would reject them.
     pub(crate) problem: Option<String>,
 }
 
 impl NodeOptions {
-    /// Loads the TLS files as a start would. Returns the problems that do not prevent a start.
+    /// Loads the TLS files in the same way as a starting node. Returns the problems that would not prevent a
+    /// start.
     ///
     /// # Errors
-    /// If the node cannot start with these files.
+    /// Fails if the node cannot start with these files.
     pub fn check_tls_files(&self) -> Result<Vec<String>, TlsError> {
         Dialer::of(self.tls.clients, &self.tls.files, self.tokens)?;
         let (address, names) = (self.advertise_peer.clone(), self.tls.names.clone());
@@ -46,9 +47,11 @@ impl NodeOptions {
     }
 }
 
+/// Creates the dialer for connections to other JobTrackers.
+///
 /// # Errors
-/// If the files cannot be loaded, or this node could not call the peers that `join` names. A single node calls no peers, so it
-/// may use a certificate that is for servers only.
+/// Fails if the files cannot be loaded, or if the certificate cannot authenticate this node to the peers in
+/// `join`. A single node connects to no peers, so it may use a server-only certificate.
 pub(super) fn peer_dialer(options: &NodeOptions) -> Result<Dialer, TlsError> {
     let dialer = Dialer::for_peers(options.tls.peers, options.peer_files())?;
     if matches!(options.tls.peers, Mode::Prefer | Mode::Require) && options.join.len() > 1 {
@@ -115,7 +118,7 @@ impl JobTracker {
     }
 }
 
-/// The worst of the certificates that one port presents; none without TLS.
+/// Returns the worst status among the certificates that one port presents, or `None` without TLS.
 fn status(port: &'static str, certificates: &[Option<InUse>]) -> Option<CertificateStatus> {
     let in_use = || certificates.iter().flatten();
     in_use().next().map(|_| CertificateStatus {

@@ -1,4 +1,5 @@
-//! A command's way to the leader: here, or by one hop at another node, until the caller's deadline.
+//! Routes a command to the leader, either locally or by forwarding it one hop, and retries until the caller's
+//! deadline.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -17,30 +18,31 @@ use crate::machine::command::RequestKey;
 use crate::machine::{Command, JobState, Reply};
 use crate::raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
 
-/// What a caller is told to wait when a lane is full.
+/// The retry delay that is suggested to a caller when an admission queue is full.
 const BUSY_RETRY: Duration = Duration::from_millis(50);
 
-/// What became of a command that has no reply.
+/// The reason why a command has no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// Surely not applied.
+    /// An admission queue is full or a quota is exceeded. The command was not applied.
     #[error("{message}")]
     Busy { retry_after: Duration, message: String },
-    /// Surely not applied.
+    /// Disk space is low. The command was not applied.
     #[error(
         "the leader or a majority of the JobTrackers have less free disk space than `limits.disk_free_min_percent`; \
          `raftsman doctor` names them"
     )]
     DiskLow,
-    /// Surely not applied.
+    /// No leader was reachable. The command was not applied.
     #[error("no leader was found in time")]
     NoLeader,
-    /// Surely not applied.
+    /// The cluster has not been initialized. The command was not applied.
     #[error("this JobTracker is not part of a cluster yet")]
     NotInitialized,
-    /// Surely not applied.
-    #[error("this JobTracker was removed from the cluster; ask another one")]
+    /// This node is no longer a member. The command was not applied.
+    #[error("this JobTracker was removed from the cluster; connect to another one")]
     Removed,
+    /// The command may or may not have been applied.
     #[error("{0}")]
     Unknown(String),
 }
@@ -51,7 +53,7 @@ pub struct Committed {
     pub index: u64,
     pub term: u64,
     pub reply: Reply,
-    /// It is the first answer to a request that came again.
+    /// Whether the request was a retry and this is the stored reply of its first attempt.
     pub replayed: bool,
 }
 
@@ -64,18 +66,19 @@ impl Committed {
         Committed { index, term, reply, replayed }
     }
 
-    /// As the machine said it.
+    /// Returns the reply in the form in which the state machine produced it.
     pub(crate) fn into_reply(self) -> Reply {
         if self.replayed { Reply::Again(Box::new(self.reply)) } else { self.reply }
     }
 }
 
 impl JobTracker {
-    /// Proposes a command here or, by one hop, at the leader. What was surely not applied is tried again until the
-    /// deadline, so that a change of leadership is a delay.
+    /// Proposes a command locally, or forwards it to the leader. If no leader accepts it, it is retried until
+    /// the deadline, so a change of leader only causes a delay.
     ///
     /// # Errors
-    /// What surely was not applied and what nobody can tell, apart.
+    /// [`CommandError::Unknown`] means that the command may have been applied. After any other error, it was
+    /// not.
     pub async fn command(
         &self,
         lane: Lane,
@@ -85,10 +88,12 @@ impl JobTracker {
         self.carry_guarded(Proposal::of(lane, RequestKey::None, command), within).await
     }
 
-    /// The same for a command that does not carry the key of its request: the first answer is given again.
+    /// Like [`JobTracker::command`], for a command that does not contain its own request key. A retry with
+    /// the same key gets the first reply.
     ///
     /// # Errors
-    /// What surely was not applied and what nobody can tell, apart.
+    /// [`CommandError::Unknown`] means that the command may have been applied. After any other error, it was
+    /// not.
     pub async fn command_once(
         &self,
         request: RequestKey,
@@ -126,7 +131,8 @@ impl JobTracker {
         LeaderNews::from_now(self.leadership(), self.watch_leader())
     }
 
-    /// Proposes what has met its request id: see `once`.
+    /// Proposes a command to the local leader. Deduplication has already been set up by
+    /// `propose_deduplicated`.
     pub(super) async fn propose(
         &self,
         leader: &LeaderHandle,
@@ -147,16 +153,16 @@ impl JobTracker {
         match tokio::time::timeout(within, answer).await {
             Ok(Ok(Outcome::Applied { index, reply })) => Ok(Committed::of(index, leader.term, reply)),
             Ok(Ok(Outcome::NotApplied)) => Err(CommandError::NoLeader),
-            // The loop ended with the message unread in its inbox: it was never proposed.
+            // The loop ended without reading the message, so the command was never proposed.
             Ok(Err(_)) => Err(CommandError::NoLeader),
             Ok(Ok(Outcome::Unknown)) => {
-                Err(CommandError::Unknown("leadership was lost before it was committed".into()))
+                Err(CommandError::Unknown("leadership was lost before the command was committed".into()))
             }
-            Err(_) => Err(CommandError::Unknown("it was not committed in time".into())),
+            Err(_) => Err(CommandError::Unknown("the command was not committed in time".into())),
         }
     }
 
-    /// Checks disk space, quotas and the room in the admission queue.
+    /// Checks disk space, quotas and the capacity of the admission queue.
     fn admit(&self, leader: &LeaderHandle, lane: Lane, command: &Command) -> Result<Pass, CommandError> {
         if self.lacks_disk_space() && matches!(command.innermost(), Command::Submit(_) | Command::BizLog(_)) {
             return Err(CommandError::DiskLow);
@@ -173,9 +179,9 @@ impl JobTracker {
         };
         pass.map_err(|_| {
             let setting = match lane {
-                Lane::Drain => "limits.lane_drain_bytes",
-                Lane::Request => "limits.lane_request_bytes",
-                Lane::Log => "limits.lane_log_bytes",
+                Lane::Drain => "limits.queue_completion_bytes",
+                Lane::Request => "limits.queue_request_bytes",
+                Lane::Log => "limits.queue_log_bytes",
             };
             let of_group = group.map(|group| format!(" for node group \"{group}\"")).unwrap_or_default();
             let message = format!(
@@ -186,7 +192,7 @@ impl JobTracker {
         })
     }
 
-    /// Whether a live job has this task id.
+    /// Returns whether an active job has this task id.
     fn is_live(&self, job: &JobSpec) -> bool {
         self.read(|machine| {
             let tables = machine.tables();
@@ -196,7 +202,7 @@ impl JobTracker {
         })
     }
 
-    /// The stored reply, if the command repeats a request that was applied.
+    /// Returns the stored reply if the command is a retry of a request that was applied.
     fn first_reply(&self, leader: &LeaderHandle, command: &Command) -> Option<Committed> {
         self.read(|machine| {
             let reply = machine.tables().first_reply(&command.request_key()?).ok()??;

@@ -1,4 +1,4 @@
-//! Applies the scope of the current caller to every command that is proposed in its name.
+//! Enforces the current caller's scope on every command that is proposed on its behalf.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use crate::machine::reply::Refusal;
 use crate::machine::{Command, Machine, Reply, level};
 
 impl JobTracker {
-    /// Proposes a command unless it reaches beyond the caller's scope. A denial is a reply, like any other refusal.
+    /// Proposes a command unless it exceeds the caller's scope. A denial is returned as a reply, like any
+    /// other rejection.
     pub(super) async fn carry_guarded(
         &self,
         proposal: Proposal,
@@ -38,7 +39,7 @@ impl JobTracker {
         Ok(committed)
     }
 
-    /// The command to propose, or the reason to propose none.
+    /// Returns the command to propose, or the rejection if the caller's scope does not allow it.
     async fn guarded(
         &self,
         guard: &Guard,

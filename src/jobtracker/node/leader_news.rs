@@ -1,20 +1,20 @@
-//! Waiting for a leader without missing the news of one.
+//! Waits for a change of leader without missing one that happens between attempts.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
 
-/// How long a command that found no leader waits before it looks again, unless leadership changes first.
+/// How long a command that found no leader waits before it retries, unless leadership changes first.
 pub(super) const LEADER_POLL: Duration = Duration::from_millis(20);
 
-/// What a call that found no leader waits for. It is made before the first try, so that it misses no change.
+/// Watches for leadership changes. It must be created before the first attempt, so that no change is missed.
 pub(super) struct LeaderNews<A, B> {
     leadership: watch::Receiver<A>,
     leader: watch::Receiver<B>,
 }
 
 impl<A, B> LeaderNews<A, B> {
-    /// Changes from now on. A receiver that was cloned shows old ones as new.
+    /// Ignores earlier changes, which a cloned receiver would otherwise report as new.
     pub(super) fn from_now(
         mut leadership: watch::Receiver<A>,
         mut leader: watch::Receiver<B>,
@@ -24,7 +24,8 @@ impl<A, B> LeaderNews<A, B> {
         LeaderNews { leadership, leader }
     }
 
-    /// A node that stops has no more news, and is no reason to look again at once.
+    /// Waits for a change, or for `at_most`. A closed channel does not count as a change, so callers do not
+    /// spin while the node stops.
     pub(super) async fn wait(&mut self, at_most: Duration) {
         tokio::select! {
             Ok(()) = self.leadership.changed() => {}
@@ -52,16 +53,16 @@ mod tests {
         assert!(news.wait(Duration::MAX).now_or_never().is_some());
     }
 
-    /// Found by seeds 13 and 23 of the simulation: calls spun on a node whose consensus had ended.
+    /// Otherwise requests would spin on a node whose Raft task has stopped.
     #[tokio::test]
     async fn a_node_whose_consensus_has_ended_is_not_asked_again_at_once() {
         let (leadership, leader) = (watch::Sender::new(1), watch::Sender::new(None::<u64>));
         let mut news = LeaderNews::from_now(leadership.subscribe(), leader.subscribe());
         drop(leadership);
-        assert!(news.wait(LEADER_POLL).now_or_never().is_none(), "there is no news");
+        assert!(news.wait(LEADER_POLL).now_or_never().is_none(), "nothing has changed");
         leader.send_replace(Some(7));
-        assert!(news.wait(Duration::MAX).now_or_never().is_some(), "the other one still has");
+        assert!(news.wait(Duration::MAX).now_or_never().is_some(), "the other channel still reports changes");
         drop(leader);
-        assert!(news.wait(LEADER_POLL).now_or_never().is_none(), "there is no news");
+        assert!(news.wait(LEADER_POLL).now_or_never().is_none(), "nothing has changed");
     }
 }

@@ -1,4 +1,4 @@
-//! One JobTracker: opened, wired and running; and what the edges may ask of it.
+//! Starts and stops a JobTracker, and provides the interface that the API layers use.
 
 mod answers;
 #[cfg(feature = "server")]
@@ -69,12 +69,13 @@ use leader_news::LEADER_POLL;
 pub use options::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
 pub use surroundings::{Addresses, ClientPort, OpenStore, PeerPort, Surroundings};
 
-/// Cluster time that is less far ahead of the clocks will go on before anybody could do anything.
+/// Cluster time that is ahead of the clocks by less than this is not reported as paused, because it resumes
+/// before an operator could react.
 const TIME_STANDS: Millis = Millis::from_secs(5);
-/// How long the peer port stays open after leadership was handed over.
+/// How long the peer port stays open after a leadership transfer.
 const PEER_LINGER: Duration = Duration::from_millis(50);
 
-/// Why a node does not run.
+/// The reason why a node cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     #[error("cannot listen on {address}: {error}")]
@@ -85,13 +86,13 @@ pub enum NodeError {
     Start(#[from] StartError),
     #[error("storage failed: {0}")]
     Storage(#[from] BaseError),
-    #[error("no TLS: {0}")]
+    #[error("cannot set up TLS: {0}")]
     Tls(#[from] TlsError),
-    #[error("the owner's secret cannot be written into the data directory: {0}")]
+    #[error("cannot write the admin token to the data directory: {0}")]
     Secret(std::io::Error),
 }
 
-/// A running JobTracker; clones are the same node.
+/// A handle to a running JobTracker. Clones refer to the same node.
 #[derive(Clone)]
 pub struct JobTracker {
     shared: Arc<Shared>,
@@ -116,12 +117,12 @@ struct Shared {
     slow: Arc<Slow>,
     quotas: Quotas,
     alarms: Alarms,
-    /// Of the client port.
+    /// The connections on the client port.
     clients: Places,
-    /// Of the peer port.
+    /// The connections on the peer port.
     peers: Places,
     refusals: Arc<Refusals>,
-    /// How the client ports of the others are called.
+    /// Connects to the client ports of the other JobTrackers.
     #[cfg(feature = "server")]
     dialer: Dialer,
     #[cfg(feature = "server")]
@@ -130,23 +131,23 @@ struct Shared {
     #[cfg(feature = "server")]
     certificates: std::sync::OnceLock<certificates::Certificates>,
     next_stream: AtomicU64,
-    /// What commands were answered while this node led, by the ids of their requests.
+    /// The results of commands that this node handled as the leader, by request id.
     answers: Answers<once::Answer>,
     #[cfg(feature = "server")]
     groups_told: Mutex<GroupsTold>,
-    /// What acts that are no commands were answered, encoded.
+    /// The encoded responses of operations that are not commands.
     own_acts: Answers<Result<Bytes, Fault>>,
     state: State,
     log: LogStore,
     progress: Arc<Progress>,
     introductions: Arc<Introductions>,
-    /// Calls that others pass on to this node.
+    /// The tickets of requests that other JobTrackers forward to this node.
     announced: Announced,
     data_dir: Arc<Mutex<DataDir>>,
     client_addr: SocketAddr,
     peer_addr: SocketAddr,
     stopping: CancellationToken,
-    /// What still answers clients.
+    /// Tracks the tasks that are still serving clients.
     answering: TaskTracker,
     stopped: CancellationToken,
 }
@@ -157,20 +158,20 @@ impl std::fmt::Debug for JobTracker {
     }
 }
 
-/// What log and state wrote.
+/// Write counters of the Raft log and the state store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Written {
     pub log_syncs: u64,
     pub log_bytes: u64,
-    /// Deletions included.
+    /// The rows written to the state store, including deletions.
     pub state_rows: u64,
 }
 
 impl JobTracker {
-    /// Opens the data directory and takes part in consensus. The client port is bound, and served by whoever calls.
+    /// Opens the data directory and starts Raft. The client port is bound, but the caller must serve it.
     ///
     /// # Errors
-    /// If a port is taken, the data directory cannot be used, or consensus cannot start.
+    /// Fails if a port is in use, the data directory cannot be used, or Raft cannot start.
     #[cfg(feature = "server")]
     pub async fn start(mut options: NodeOptions) -> Result<(JobTracker, ClientPort), NodeError> {
         let may_connect = usize::try_from(FileShares::now().clients).unwrap_or(usize::MAX);
@@ -194,10 +195,10 @@ impl JobTracker {
         Ok((tracker, ClientPort { listener: client_port, tls: client_tls }))
     }
 
-    /// The same wherever it is put; the peer port is served by whoever calls.
+    /// Like [`JobTracker::start`], in the given environment. The caller must serve the peer port.
     ///
     /// # Errors
-    /// If the data directory cannot be used, or consensus cannot start.
+    /// Fails if the data directory cannot be used or Raft cannot start.
     pub async fn start_in(
         options: NodeOptions,
         addresses: Addresses,
@@ -252,7 +253,7 @@ impl JobTracker {
             slow: Arc::default(),
         };
         let alarms = Alarms::new(&options.alarms);
-        // What is passed on shows the token of who asked.
+        // Forwarded requests carry the original caller's token.
         #[cfg(feature = "server")]
         let dialer = Dialer::of(options.tls.clients, &options.tls.files, options.tokens)?;
         #[cfg(feature = "server")]
@@ -358,7 +359,7 @@ impl JobTracker {
         self.shared.raft.leadership()
     }
 
-    /// The way to the leader's loop, while it runs on this node.
+    /// Returns the handle of the leader's loop if this node is the leader.
     pub fn leader(&self) -> Option<LeaderHandle> {
         self.shared.leader.borrow().clone()
     }
@@ -367,37 +368,38 @@ impl JobTracker {
         self.shared.leader.clone()
     }
 
-    /// Cancelled when the node begins to stop: streams end then.
+    /// Returns the token that is cancelled when the node begins to stop. Streams end at that point.
     pub fn stopping(&self) -> &CancellationToken {
         &self.shared.stopping
     }
 
-    /// Held by what answers clients: a stop waits for it, up to the drain timeout.
+    /// Returns a guard for a task that serves clients. Shutdown waits for all guards, up to the drain
+    /// timeout.
     pub fn answering(&self) -> TaskTrackerToken {
         self.shared.answering.token()
     }
 
-    /// Numbers the session streams of this process.
+    /// Returns a session stream number that is unique within this process.
     pub fn next_stream(&self) -> u64 {
         self.shared.next_stream.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// First answers to requests that this node does by itself.
+    /// Returns the response cache for operations that this node performs without a command.
     pub fn own_acts(&self) -> &Answers<Result<Bytes, Fault>> {
         &self.shared.own_acts
     }
 
-    /// What the TaskTrackers whose streams are here say of their executions.
+    /// Returns the execution progress reported by the TaskTrackers that are connected to this node.
     pub fn progress(&self) -> &Arc<Progress> {
         &self.shared.progress
     }
 
-    /// What the TaskTrackers whose streams are here say of themselves.
+    /// Returns the process details of the TaskTrackers that are connected to this node.
     pub fn introductions(&self) -> &Arc<Introductions> {
         &self.shared.introductions
     }
 
-    /// Calls that other JobTrackers pass on to this one.
+    /// Returns the tickets of requests that other JobTrackers forward to this one.
     pub fn announced(&self) -> &Announced {
         &self.shared.announced
     }
@@ -429,17 +431,17 @@ impl JobTracker {
         &self.shared.groups_told
     }
 
-    /// Who is connected to the client port.
+    /// Returns the connection limiter of the client port.
     pub fn client_connections(&self) -> &Places {
         &self.shared.clients
     }
 
-    /// Who is connected to the peer port.
+    /// Returns the connection limiter of the peer port.
     pub fn peer_connections(&self) -> &Places {
         &self.shared.peers
     }
 
-    /// Who was turned away at either port.
+    /// Returns the record of rejected connections and requests on both ports.
     pub fn refusals(&self) -> &Arc<Refusals> {
         &self.shared.refusals
     }
@@ -449,7 +451,7 @@ impl JobTracker {
         &self.shared.callers
     }
 
-    /// The way to the client ports of the other JobTrackers.
+    /// Returns the dialer for the client ports of the other JobTrackers.
     #[cfg(feature = "server")]
     pub(crate) fn dialer(&self) -> &Dialer {
         &self.shared.dialer
@@ -459,18 +461,18 @@ impl JobTracker {
         &self.shared.alarms
     }
 
-    /// How much there is where the data directory is, and how much of it is free.
+    /// Returns the total and free space of the data directory's file system.
     ///
     /// # Errors
-    /// If the file system does not tell.
+    /// Fails if the file system cannot be queried.
     pub fn disk_space(&self) -> std::io::Result<DiskSpace> {
         self.shared.data_dir.lock().disk_space()
     }
 
-    /// The free part of the data directory's disk now; whether that is too little is remembered.
+    /// Returns the free disk space in percent, and updates the low-disk flag.
     ///
     /// # Errors
-    /// If the file system does not tell.
+    /// Fails if the file system cannot be queried.
     pub(super) fn look_at_disk(&self) -> std::io::Result<u64> {
         let free_percent = self.disk_space()?.free_percent();
         let low = free_percent < self.shared.options.disk_free_min_percent;
@@ -478,19 +480,19 @@ impl JobTracker {
         Ok(free_percent)
     }
 
-    /// Looks at the tables as they are on this node. Whoever applies entries waits for `look`, so it is for what is in memory and
-    /// for a few rows.
+    /// Runs `inspect` on this node's state machine. It blocks the applying of entries, so use it only for
+    /// in-memory data and a few rows.
     pub fn look<T>(&self, look: impl FnOnce(&Machine) -> T) -> T {
         look(&self.shared.machine.read())
     }
 
-    /// The same for a few rows, which may be on disk.
+    /// Like [`JobTracker::with_state`], for a few rows that may have to be read from disk.
     pub fn read<T>(&self, read: impl FnOnce(&Machine) -> T) -> T {
         blocking_in_place(|| self.look(read))
     }
 
-    /// Reads any number of rows as they are at one moment; nobody who writes waits for it. `note` looks at the indexes of that
-    /// moment: shortly and in memory.
+    /// Reads any number of rows from a consistent snapshot without blocking writers. `read_indexes` sees the
+    /// indexes at the same point in time; it must be brief and must not access the disk.
     pub async fn read_rows<N: Send, T: Send>(
         &self,
         note: impl FnOnce(&Machine) -> N,
@@ -499,24 +501,25 @@ impl JobTracker {
         self.shared.state.read_rows(note, read).await
     }
 
-    /// All rows that were applied here when it was asked for; none while somebody else has a copy.
+    /// Returns a copy of all rows applied so far, or `None` while another copy is in use.
     #[cfg(feature = "server")]
     pub(super) async fn copy_state(&self) -> std::io::Result<Option<StateCopy>> {
         self.shared.state.copy().await
     }
 
-    /// The entries that this node has applied, from this index on; `follow` goes on with each one to come.
+    /// Returns a reader of this node's applied entries, starting at `from`. With `follow`, it also returns
+    /// future entries.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails on a disk error.
     pub fn tail_log(&self, from: u64, follow: bool) -> Result<LogTail, LogTailError> {
         LogTail::new(self.shared.log.clone(), &self.shared.state, from, follow)
     }
 
-    /// Makes this node's tables fit for a linearizable read.
+    /// Waits until this node's tables are current enough for a linearizable read.
     ///
     /// # Errors
-    /// If no majority confirms in time.
+    /// Fails if no majority confirms the leader in time.
     pub async fn linearize(&self, within: Duration) -> Result<u64, ReadError> {
         if self.shared.raft.identity().cluster().is_none() {
             return Err(ReadError::NotLeader { leader: None });
@@ -536,68 +539,69 @@ impl JobTracker {
         }
     }
 
-    /// Tells when a run of the job, or the job, ends on this node.
+    /// Returns a watcher that is notified when this node applies the end of the job or of one of its runs.
     pub fn job_moves(&self, job: JobId) -> JobMoves {
         self.shared.waiters.watch(job)
     }
 
-    /// Changes with each entry that is applied here.
+    /// Returns a receiver that changes with each entry that this node applies.
     pub fn applied(&self) -> watch::Receiver<()> {
         self.shared.applied.subscribe()
     }
 
-    /// Hands leadership over if this node has it, answers the calls under way (the next leader may have to do them), and
-    /// closes the disk.
+    /// Stops the node gracefully. Transfers leadership if this node has it, waits for in-flight requests
+    /// (which the next leader may have to execute), and flushes the state.
     pub async fn shutdown(&self) {
         self.shared.stopping.cancel();
         self.shared.raft.give_up_leadership().await;
         self.shared.answering.close();
         let drain = self.shared.options.drain;
         if tokio::time::timeout(drain, self.shared.answering.wait()).await.is_err() {
-            tracing::warn!(?drain, "stopping, though not all calls under way were answered in time");
+            tracing::warn!(?drain, "drain timeout expired; stopping with requests still in flight");
         }
         self.shared.raft.shutdown().await;
         tokio::time::sleep(PEER_LINGER).await;
         self.shared.stopped.cancel();
         if let Err(error) = self.shared.state.flush().await {
-            tracing::error!(%error, "the state could not be flushed; it is applied again from the log");
+            tracing::error!(%error, "failed to flush the state; it will be replayed from the log at the next start");
         }
         tracing::info!(name = self.name(), "stopped");
     }
 
-    /// What this process uses; none where processes are only told of.
+    /// Returns the resource usage of this process, or `None` in the simulation.
     pub fn process(&self) -> Option<ProcessInfo> {
         self.shared.process.as_ref().map(|probe| probe.look())
     }
 
-    /// What the databases of log and state use.
+    /// Returns the combined resource usage of the log and state databases.
     pub fn disk_usage(&self) -> DiskUsage {
         self.shared.log.usage() + self.shared.state.usage()
     }
 
-    /// What was written since this process opened log and state.
+    /// Returns the write counters since this process opened the log and the state.
     pub fn written(&self) -> Written {
         let (log, state) = (&self.shared.log, &self.shared.state);
         Written { log_syncs: log.syncs(), log_bytes: log.appended_bytes(), state_rows: state.rows_written() }
     }
 
-    /// What took longest while this node led.
+    /// Returns the slowest entries from this node's time as the leader.
     pub fn slow(&self) -> &Slow {
         &self.shared.slow
     }
 
-    /// How long this process has run the node.
+    /// Returns the time since this node started.
     pub fn uptime(&self) -> Duration {
         self.shared.clock.monotonic().saturating_duration_since(self.shared.started)
     }
 
-    /// Cluster time as this node reckons it.
+    /// Returns this node's estimate of cluster time.
     pub fn now(&self) -> Timestamp {
         self.shared.raft.now()
     }
 
-    /// How long cluster time stands still, if it does for longer than clocks differ: most clocks were ahead, and time cannot go
-    /// back. What waits for a time waits until they have reached it.
+    /// Returns how long cluster time remains paused, if that exceeds normal clock skew. Cluster time never
+    /// goes back, so it pauses after a majority of the clocks was ahead. Scheduled runs are then delayed
+    /// until the clocks catch up.
     pub fn time_stands_for(&self) -> Option<Millis> {
         let shown = self.shared.raft.clocks_show()?;
         let time = self.now().max(self.look(Machine::now));
@@ -605,8 +609,8 @@ impl JobTracker {
     }
 }
 
-/// Leads whenever this node is the leader. A node whose consensus has ended by itself would go on to answer, and take part
-/// in nothing: it ends, and comes back whole.
+/// Runs the leader's loop whenever this node is the leader. If Raft stops unexpectedly, the node would keep
+/// serving requests without taking part in the cluster, so it exits in order to be restarted.
 async fn lead(
     tracker: JobTracker,
     desk: Desk,
@@ -617,7 +621,7 @@ async fn lead(
     if let Err(error) = led {
         on_fatal(&error.to_string());
     } else if !tracker.stopping().is_cancelled() {
-        let why = tracker.raft().fault().unwrap_or_else(|| "it was stopped".to_owned());
+        let why = tracker.raft().fault().unwrap_or_else(|| "the Raft task was stopped".to_owned());
         on_fatal(&format!("consensus ended: {why}"));
     }
 }
@@ -635,7 +639,8 @@ fn pending_repair(data_dir: &Arc<Mutex<DataDir>>, timeout: Millis) -> Option<Pen
     tracing::error!(
         damage = repair.reason,
         %timeout,
-        "waiting for a leader to repair this node; it counts in no quorum until then, and stops if no leader calls in time"
+        "waiting for a leader to repair this node; it does not count towards any quorum until \
+         then, and stops if no leader contacts it in time"
     );
     let data_dir = Arc::clone(data_dir);
     let finish = Arc::new(move || data_dir.lock().finish_repair().map_err(std::io::Error::other));

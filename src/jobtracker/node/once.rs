@@ -1,9 +1,10 @@
-//! The one place where a command meets the id of its request and who wants it, whether it was asked for here or forwarded.
+//! Attaches the request id and the caller's identity to a command. Local and forwarded commands both pass
+//! through here.
 //!
-//! Commands on jobs carry their key, and the machine remembers their answers in the log. The others are carried by
-//! [`Command::Once`], which does the same; before the feature level that brings it the leader remembers their answers, in memory: a
-//! new leader does not know them. An act that the audit has is carried by [`Command::By`]. Not here: how an id
-//! comes to be (`rpc`), and how it travels (`raft::forward`).
+//! Commands on jobs contain their own request key, and the state machine stores their replies. Other commands
+//! are wrapped in [`Command::Once`], which does the same. Below the feature level that introduced it, the
+//! leader caches their results in memory instead, so a new leader does not know them. Audited commands are
+//! wrapped in [`Command::By`]. Request ids are created in `rpc` and forwarded by `raft::forward`.
 
 use std::time::Duration;
 
@@ -17,24 +18,24 @@ use crate::machine::command::{By, Once, RequestKey};
 use crate::machine::reply::Refusal;
 use crate::machine::{Command, Machine, Reply, level};
 
-/// The leader's loop answers everything that it takes, or ends.
+/// No timeout is needed: the leader's loop either replies to every command that it accepts, or ends.
 const UNTIL_ANSWERED: Duration = Duration::MAX;
 
-/// What a leader answered, or why it did not.
+/// The leader's reply to a command, or the reason why there is none.
 pub(super) type Answer = Result<Committed, CommandError>;
 
-/// A command on its way to the leader's loop, and how its request is known if the command does not carry that.
+/// A command for the leader's loop, with the request key if the command does not contain one.
 #[derive(Clone, Debug)]
 pub(super) struct Proposal {
     pub(super) lane: Lane,
     pub(super) request: RequestKey,
-    /// Who wants it, if the audit asks for that.
+    /// The caller, if the command is audited.
     pub(super) actor: Option<Actor>,
     pub(super) command: Command,
 }
 
 impl Proposal {
-    /// In the name of whoever this task works for.
+    /// Creates a proposal on behalf of the current task's caller.
     pub(super) fn of(lane: Lane, request: RequestKey, command: Command) -> Proposal {
         Proposal { lane, request, actor: actor_of(&command), command }
     }
@@ -72,13 +73,14 @@ impl JobTracker {
                     (self.look(Machine::applied_index), Reply::Refused(Refusal::RequestMismatch));
                 Ok(Committed { index, term: leader.term, reply, replayed: false })
             }
-            Ok(Answered::Lost) => Err(CommandError::Unknown("it ended without an answer".into())),
-            Err(_) => Err(CommandError::Unknown("it was not committed in time".into())),
+            Ok(Answered::Lost) => Err(CommandError::Unknown("the command ended without a result".into())),
+            Err(_) => Err(CommandError::Unknown("the command was not committed in time".into())),
         }
     }
 }
 
-/// An unknown outcome stays one: who asks again must not have it done a second time.
+/// Returns whether the command definitely had no effect. An unknown outcome stays cached, so that a retry
+/// cannot run the command twice.
 fn was_not_done(answer: &Answer) -> bool {
     match answer {
         Ok(_) | Err(CommandError::Unknown(_)) => false,

@@ -1,4 +1,4 @@
-//! How a node is run.
+//! The options with which a node is started.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,27 +13,27 @@ use crate::raft::RaftConfig;
 use crate::store::FlushPolicy;
 use crate::tls;
 
-/// How a node is run.
+/// The options with which a node is started.
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
     pub name: String,
     pub data_dir: PathBuf,
-    /// Where clients connect; port 0 takes any.
+    /// The listening address for clients. Port 0 selects a free port.
     pub listen_client: String,
-    /// Where the other JobTrackers connect; port 0 takes any.
+    /// The listening address for other JobTrackers. Port 0 selects a free port.
     pub listen_peer: String,
-    /// How the others reach this node, if not by what it listens on.
+    /// The address at which other JobTrackers reach this node, if it differs from the listening address.
     pub advertise_peer: Option<String>,
     pub advertise_client: Option<String>,
-    /// Names by which browsers may reach the client port, beside those that the node has anyway.
+    /// Host names under which browsers may reach the client port, in addition to the node's own.
     pub hosts: Vec<String>,
-    /// Peer addresses of the cluster's first members, for `cluster init`.
+    /// The peer addresses of the cluster's initial members, for `cluster init`.
     pub join: Vec<String>,
     pub raft: RaftConfig,
     pub flush: FlushPolicy,
     pub lanes: LaneBytes,
     pub sessions: SessionTimes,
-    /// Below this, submits and logs are refused.
+    /// Below this percentage of free disk space, submissions and log lines are rejected.
     pub disk_free_min_percent: u64,
     pub alarms: AlarmOptions,
     pub connections: ConnectionLimits,
@@ -44,40 +44,42 @@ pub struct NodeOptions {
     /// Whether `cluster init` needs no token over a direct loopback connection.
     pub init_from_loopback: bool,
     pub tls: TlsOptions,
-    /// Whether callers must show a token.
+    /// Whether callers must present a token.
     pub tokens: bool,
-    /// Whether `/metrics` is there for everybody.
+    /// Whether `/metrics` can be read without a token.
     pub open_metrics: bool,
-    /// Kinds that run what they are given: whoever submits one must have a token that names it.
+    /// The job kinds whose payload is run as a script. Submitting one requires an admin token or a token that
+    /// lists the kind.
     pub script_kinds: Vec<Kind>,
-    /// How long a stop waits for the answers to calls under way.
+    /// How long shutdown waits for in-flight requests.
     pub drain: Duration,
-    /// How often the series get rows: a minute, but for tests.
+    /// The interval between time series rows. It is one minute except in tests.
     pub stats_every: Duration,
-    /// Who is told of traces, such as `http://collector:4318`; empty is nobody.
+    /// The OTLP endpoint for traces, such as `http://collector:4318`. If it is empty, the `OTEL_*`
+    /// environment variables apply.
     pub otlp_endpoint: String,
 }
 
-/// Who is spoken to in TLS, and by which certificates.
+/// The TLS modes and certificates of both ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsOptions {
-    /// On the client port, and between JobTrackers there.
+    /// The mode of the client port, which also applies to connections to other JobTrackers' client ports.
     pub clients: tls::Mode,
-    /// On the peer port.
+    /// The mode of the peer port.
     pub peers: tls::Mode,
     pub files: tls::Files,
-    /// For the peer port, if it does not use `files`.
+    /// The files for the peer port, if it does not use `files`.
     pub peer_files: Option<tls::Files>,
-    /// The names by which JobTrackers know each other.
+    /// The certificate names that identify a peer as a JobTracker.
     pub names: tls::Names,
 }
 
-/// What the client port takes.
+/// The connection limits of the client port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionLimits {
-    /// Connections at a time; who comes later waits.
+    /// The maximum number of open connections. Further connections wait.
     pub max: usize,
-    /// How long a connection may take to say what it wants.
+    /// How long a connection may take to send its request headers.
     pub head_within: Duration,
 }
 
@@ -87,7 +89,7 @@ impl Default for ConnectionLimits {
     }
 }
 
-/// What TaskTrackers are told, and when they count as gone.
+/// The heartbeat interval and timeouts of TaskTracker sessions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionTimes {
     pub heartbeat: Duration,
@@ -108,18 +110,20 @@ impl Default for SessionTimes {
 }
 
 impl NodeOptions {
-    /// Why other machines may do anything here, for each port by which they may.
+    /// Describes each port through which other hosts have unrestricted access.
     pub fn open_ports(&self) -> Vec<&'static str> {
         let is_reached = |listen: &str| listen.parse::<SocketAddr>().is_ok_and(|at| !at.ip().is_loopback());
         let client = is_reached(&self.listen_client) && !self.tokens;
         let peer = is_reached(&self.listen_peer) && self.tls.peers != tls::Mode::Require;
         let client = client
-            .then_some("callers are not asked who they are: whoever reaches the client port may do anything");
-        let peer = peer.then_some("the peer port takes plain text: whoever reaches it owns the cluster");
+            .then_some("the client port requires no authentication, so any host that reaches it has full \
+             access (set `auth.mode` to `token`)");
+        let peer = peer.then_some("the peer port accepts plain text, so any host that reaches it controls the cluster \
+         (set `tls.peer_mode` to `require`)");
         client.into_iter().chain(peer).collect()
     }
 
-    /// A node with the defaults, on any free ports of loopback.
+    /// Returns the default options, with free ports on the loopback interface.
     pub fn on_loopback(name: impl Into<String>, data_dir: impl Into<PathBuf>) -> NodeOptions {
         NodeOptions {
             name: name.into(),

@@ -1,4 +1,4 @@
-//! What a node is put into: a machine, or the simulation.
+//! The environment in which a node runs: a real host or the simulation.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -21,15 +21,15 @@ use crate::store::{OnFatal, StateOptions, Store, StoreError};
 use crate::tls::Dialer;
 use crate::tls::Port;
 
-/// What a node is put into, besides its data directory: a machine, or the simulation.
+/// The clock, network, storage and process of a node, either real or simulated.
 pub struct Surroundings {
     pub clock: Arc<dyn Clock>,
-    /// How it reaches the others.
+    /// Connects to the other JobTrackers.
     pub dial: Arc<dyn Dial>,
     pub open: OpenStore,
-    /// Told why the node cannot go on; in production it does not return.
+    /// Called with the reason when the node cannot continue. In production it does not return.
     pub on_fatal: OnFatal,
-    /// Looks at the process; none where processes are only told of, as in the simulation.
+    /// Measures the process. `None` in the simulation, where a node has no process of its own.
     pub process: Option<Arc<Probe>>,
 }
 
@@ -46,7 +46,7 @@ impl std::fmt::Debug for Surroundings {
 }
 
 impl Surroundings {
-    /// This machine's clocks, its network and RocksDB; a disk that fails ends the process.
+    /// Uses the host's clocks and network, and RocksDB. A disk failure exits the process.
     #[cfg(feature = "server")]
     pub(super) fn production(peers: Dialer) -> Surroundings {
         Surroundings {
@@ -59,14 +59,14 @@ impl Surroundings {
     }
 }
 
-/// What a node listens on.
+/// The addresses on which a node listens.
 #[derive(Clone, Copy, Debug)]
 pub struct Addresses {
     pub client: SocketAddr,
     pub peer: SocketAddr,
 }
 
-/// What the peer port serves: see [`server::serve`].
+/// The handles that [`server::serve`] needs to serve the peer port.
 pub struct PeerPort {
     pub raft: RaftNode,
     pub target: Arc<dyn ForwardTarget>,
@@ -79,7 +79,7 @@ impl std::fmt::Debug for PeerPort {
     }
 }
 
-/// The listener for clients, bound and not served yet.
+/// The listener for clients, which is bound but not served yet.
 #[derive(Debug)]
 pub struct ClientPort {
     pub listener: TcpListener,

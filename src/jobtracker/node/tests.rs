@@ -1,4 +1,4 @@
-//! A node whose consensus is over ends, unless it was asked to.
+//! Tests a node's shutdown, its fatal errors and its disk check.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::store::mem_disk::MemDisk;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A node on a disk in memory, and why it ends.
+/// Starts a node on an in-memory disk. The receiver gets the reason for a fatal error.
 async fn start(dir: &std::path::Path) -> (JobTracker, mpsc::UnboundedReceiver<String>) {
     start_with(NodeOptions::on_loopback("n1", dir)).await
 }
@@ -31,7 +31,7 @@ async fn start_with(options: NodeOptions) -> (JobTracker, mpsc::UnboundedReceive
     let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     let addresses = Addresses { client: anywhere, peer: anywhere };
     let started = JobTracker::start_in(options, addresses, surroundings).await;
-    (started.expect("it starts").0, told)
+    (started.expect("the node starts").0, told)
 }
 
 #[tokio::test]
@@ -39,11 +39,11 @@ async fn a_node_whose_consensus_ended_by_itself_ends() {
     let dir = tempfile::tempdir().unwrap();
     let (tracker, mut told) = start(dir.path()).await;
     tracker.raft().shutdown().await;
-    let why = tokio::time::timeout(PATIENCE, told.recv()).await.expect("it ends").expect("with a reason");
+    let why = tokio::time::timeout(PATIENCE, told.recv()).await.expect("the node reports a fatal error in time").expect("the error has a reason");
     assert!(why.starts_with("consensus ended: "), "{why}");
 }
 
-/// The guard looked only when alarms were judged: an hour later here.
+/// The disk check must not depend on the alarm interval, which is an hour here.
 #[tokio::test]
 async fn the_disk_is_looked_at_however_rarely_alarms_are_judged() {
     let dir = tempfile::tempdir().unwrap();
@@ -56,9 +56,9 @@ async fn the_disk_is_looked_at_however_rarely_alarms_are_judged() {
             tokio::time::sleep(Duration::from_millis(10)).await
         }
     };
-    tokio::time::timeout(PATIENCE, is_low()).await.expect("no disk has so much room");
+    tokio::time::timeout(PATIENCE, is_low()).await.expect("no disk is 101% free");
     tracker.shared.disk_low.store(false, std::sync::atomic::Ordering::Relaxed);
-    tokio::time::timeout(PATIENCE, is_low()).await.expect("it is seen again");
+    tokio::time::timeout(PATIENCE, is_low()).await.expect("the next check sets the flag again");
     tracker.shutdown().await;
 }
 
@@ -68,5 +68,5 @@ async fn a_node_that_is_asked_to_end_has_no_fault() {
     let (tracker, mut told) = start(dir.path()).await;
     tracker.shutdown().await;
     drop(tracker);
-    assert_eq!(tokio::time::timeout(PATIENCE, told.recv()).await.expect("all of it ends"), None);
+    assert_eq!(tokio::time::timeout(PATIENCE, told.recv()).await.expect("all tasks of the node end"), None);
 }

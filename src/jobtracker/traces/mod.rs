@@ -1,9 +1,9 @@
-//! Traces: tells an OpenTelemetry receiver how runs went, if their submitter sent a trace context and wants it sampled.
+//! Exports finished runs as OpenTelemetry traces, if their submitter sent a sampled trace context.
 //!
-//! Nothing is stored for it. The leader follows what is applied; when a run has ended, the tables know all of it: when it was due,
-//! each execution, how it ended. Ids of spans come from the ids of runs, so whoever tells it twice tells the same. What a receiver
-//! does not take within some seconds is dropped and counted in the log. Not here: how a context comes in (`rpc::trace_context`),
-//! and how runners get it (`tasktracker::facts`).
+//! Tracing stores nothing extra. The leader follows the applied entries, and when a run ends, the tables hold
+//! its due time, its executions and its final state. Span ids are derived from run ids, so a duplicate export
+//! produces identical spans. Spans that the receiver does not accept in time are dropped and counted in the
+//! log. `rpc::trace_context` reads the incoming context, and `tasktracker::facts` passes it to runners.
 
 pub mod otlp;
 mod runs;
@@ -60,7 +60,8 @@ async fn follow(tracker: &JobTracker, spans: mpsc::Sender<otlp::Span>) -> Result
     let mut seen = tracker.raft().metrics().applied_index;
     let mut tail = tracker.tail_log(seen + 1, true)?;
     let mut queue = Queue { spans, dropped: 0 };
-    // A stopping leader hands its leadership over at once, and still has to export what it applied.
+    // A stopping leader transfers its leadership immediately, but must still export the entries that it
+    // applied.
     let mut leads = false;
     while let Some(next) = tracker.stopping().run_until_cancelled(tail.next()).await {
         let Some(applied) = next? else { return Ok(()) };
@@ -102,7 +103,7 @@ impl Queue {
             if self.spans.try_send(span).is_err() {
                 self.dropped += 1;
                 if self.dropped.is_power_of_two() {
-                    tracing::warn!(dropped = self.dropped, "the receiver of traces does not keep up");
+                    tracing::warn!(dropped = self.dropped, "the trace export queue is full; dropping spans");
                 }
             }
         }
@@ -110,7 +111,8 @@ impl Queue {
     }
 }
 
-/// The runs that ended by an entry. Of one that was applied before anybody asked, those that have a result.
+/// Returns the runs that an entry ended. For an entry that is read back from the log, returns the runs for
+/// which it holds a result.
 fn ended(applied: &AppliedEntry) -> Vec<RunId> {
     if let Some(outcome) = &applied.outcome {
         return outcome.ended.to_vec();

@@ -1,5 +1,5 @@
-//! What is sent of OpenTelemetry's protocol: the messages of `opentelemetry/proto` 1.x with the fields that are used, by their
-//! numbers. Its own crates would bring twenty more for these.
+//! The subset of the OTLP messages (`opentelemetry/proto` 1.x) that the exporter uses, with their original
+//! field numbers. The official crates would add twenty dependencies.
 
 /// See `ExportTraceServiceRequest`.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -87,7 +87,7 @@ pub struct Link {
 pub struct SpanStatus {
     #[prost(string, tag = "2")]
     pub message: String,
-    /// 2 is an error.
+    /// The status code. 2 means error.
     #[prost(int32, tag = "3")]
     pub code: i32,
 }

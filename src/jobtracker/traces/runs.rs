@@ -1,7 +1,7 @@
-//! A run that has ended, as spans: one from when it was due to its end, and in it one for each execution.
+//! Converts a finished run to spans: one from its due time to its end, with a child span for each execution.
 //!
-//! The run of a job that runs once is part of its submitter's trace. Those of a periodic job would make that grow for years, so each is a
-//! trace of its own that links to the submit.
+//! The run of a one-off job is part of its submitter's trace. The runs of a periodic job would extend that
+//! trace for years, so each is a separate trace with a link to the submission.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
@@ -10,7 +10,7 @@ use crate::domain::{Action, JobSpec, RunId, Schedule, Timestamp};
 use crate::machine::row::{Attempt, AttemptEnd, Fate, LedgerRow};
 use crate::machine::{BaseError, Rows, RunState};
 
-/// Where a trace context leads: `traceparent` of the W3C.
+/// A parsed W3C `traceparent` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Parent {
     pub trace: [u8; 16],
@@ -19,7 +19,7 @@ pub struct Parent {
 }
 
 impl Parent {
-    /// None if it is no `traceparent`, of this version or a later one.
+    /// Parses a `traceparent` of the current or a later version. Returns `None` if it is invalid.
     pub fn read(text: &str) -> Option<Parent> {
         let mut parts = text.split('-');
         let [version, trace, span, flags] = std::array::from_fn(|_| parts.next().unwrap_or_default());
@@ -32,7 +32,7 @@ impl Parent {
     }
 }
 
-/// Of lower-case hexadecimal digits, as many as there have to be.
+/// Parses exactly `N` bytes from lower-case hexadecimal digits.
 fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     let is_hex = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
     if text.len() != 2 * N || !text.bytes().all(is_hex) {
@@ -45,7 +45,8 @@ fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     Some(read)
 }
 
-/// None unless the run has ended and its submitter's trace is sampled.
+/// Returns the spans of a run. The list is empty unless the run has ended and its submitter's trace is
+/// sampled.
 pub(super) fn spans(rows: &Rows<'_>, run: RunId) -> Result<Vec<Span>, BaseError> {
     let Some(job) = rows.job_row(run.job)? else { return Ok(Vec::new()) };
     let parent = job.spec.trace.as_ref().and_then(|trace| Parent::read(&trace.traceparent));
@@ -99,7 +100,7 @@ fn of_run(run: RunId, spec: &JobSpec, row: &LedgerRow, submit: Parent) -> Vec<Sp
     std::iter::once(whole).chain(row.attempts.iter().map(execution)).collect()
 }
 
-/// The same for the same thing, whoever tells of it.
+/// Derives a span id deterministically, so that every node computes the same one.
 fn span_id(of: &str) -> Vec<u8> {
     xxh3_64(of.as_bytes()).max(1).to_be_bytes().to_vec()
 }
@@ -129,9 +130,9 @@ mod tests {
     fn a_trace_context_is_read_as_the_w3c_writes_it() {
         let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
         let read = |rest: &str| Parent::read(&format!("{}-{trace}-{}", &rest[..2], &rest[3..]));
-        let parent = read("00-00f067aa0ba902b7-01").expect("it is the specification's example");
+        let parent = read("00-00f067aa0ba902b7-01").expect("the example from the specification is valid");
         assert_eq!((parent.trace[0], parent.span[7], parent.sampled), (0x4b, 0xb7, true));
-        assert!(!read("00-00f067aa0ba902b7-00").expect("it is right").sampled);
+        assert!(!read("00-00f067aa0ba902b7-00").expect("the header is valid").sampled);
         assert!(read("cc-00f067aa0ba902b7-01-what-the-future-brings").is_some());
         for wrong in [
             "ff-00f067aa0ba902b7-01",

@@ -43,9 +43,9 @@ pub(super) async fn send(settings: &Settings, mut waiting: Receiver<Span>) {
             Ok(()) => failed = 0,
             Err(error) => {
                 failed += 1;
-                // Once, and then ever more rarely.
+                // Log with exponentially decreasing frequency.
                 if failed.is_power_of_two() {
-                    tracing::warn!(error = format!("{error:#}"), spans = count, "traces are dropped");
+                    tracing::warn!(error = format!("{error:#}"), spans = count, "trace export failed; dropping spans");
                 }
             }
         }

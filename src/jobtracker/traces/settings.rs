@@ -33,7 +33,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// None if nothing is to be exported. A configured `endpoint` takes precedence over those in the environment.
+    /// Reads the settings, or returns `None` if export is disabled. A configured `endpoint` takes precedence
+    /// over those in the environment.
     pub(super) fn read(endpoint: &str, node: &str, lookup: Lookup<'_>) -> Option<Settings> {
         let env = Environment(lookup);
         let is_disabled = env.text("OTEL_SDK_DISABLED").is_some_and(|it| it.eq_ignore_ascii_case("true"));
@@ -95,7 +96,7 @@ impl Environment<'_> {
     fn parsed<T>(&self, name: &str, parse: fn(&str) -> Option<T>) -> Option<T> {
         let parsed = parse(&self.text(name)?);
         if parsed.is_none() {
-            tracing::warn!(variable = name, "an invalid environment variable is ignored");
+            tracing::warn!(variable = name, "ignoring an invalid environment variable");
         }
         parsed
     }
@@ -117,7 +118,7 @@ fn traces_url(base: &str) -> Option<Url> {
     Some(url)
 }
 
-/// `key=value,key=value`, percent-encoded.
+/// Parses a percent-encoded `key=value,key=value` list.
 fn parse_pairs(text: &str) -> Option<Vec<(String, String)>> {
     let decode = |part: &str| Some(percent_decode_str(part.trim()).decode_utf8().ok()?.into_owned());
     let pair = |pair: &str| pair.split_once('=').and_then(|(key, value)| decode(key).zip(decode(value)));

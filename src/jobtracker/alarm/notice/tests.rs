@@ -1,4 +1,4 @@
-//! The shapes that receivers rely on.
+//! Tests the notification formats that receivers rely on.
 
 use expect_test::expect;
 
@@ -48,7 +48,7 @@ fn a_mail_names_the_worst_in_its_subject_and_each_in_its_text() {
         CRITICAL no_tasktracker stock: stock is bad
             raised 1970-01-01T00:00:01.000Z
 
-        Told by JobTracker n1 of cluster c1.
+        Sent by JobTracker n1 of cluster c1.
     "#]]
     .assert_eq(&text);
     let (subject, _) = teller().mail(&notices[1..2]);

@@ -1,4 +1,4 @@
-//! Each rule begins, stays and ends; and what a new leader may say.
+//! Tests when each rule raises and recovers its alarm, including after a change of leader.
 
 use std::time::Instant;
 
@@ -8,7 +8,7 @@ use crate::jobtracker::alarm::evaluate::{Evaluation, Present, Rows};
 use crate::machine::alarm::AlarmRow;
 use crate::machine::command::AlarmState;
 
-/// A node that judges what it is shown, and the rows as the machine would have them.
+/// An evaluator with a simulated clock, and the rows that the state machine would hold.
 struct Watch {
     start: Instant,
     second: u64,
@@ -22,7 +22,7 @@ const BEGAN: u64 = 1_000_000;
 
 impl Watch {
     fn new() -> Watch {
-        #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+        #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary starting point")]
         let start = Instant::now();
         let (rows, options) = (Rows::new(), AlarmOptions::default());
         Watch { start, second: 0, evaluation: Evaluation::new(start), rows, options, raised: 0 }
@@ -33,12 +33,12 @@ impl Watch {
         Present { monotonic, time: Timestamp::from_millis((BEGAN + self.second) * 1000) }
     }
 
-    /// A node that has watched for no time leads.
+    /// Simulates a new leader that has only just started observing.
     fn another_leader(&mut self) {
         self.evaluation = Evaluation::new(self.now().monotonic);
     }
 
-    /// Looks every five seconds until `second`, and tells what began and what ended, with the second.
+    /// Evaluates every five seconds until `second`. Returns each raised and recovered alarm with its time.
     fn until(&mut self, second: u64, find: impl Fn(Timestamp) -> Vec<Finding>) -> Vec<String> {
         let mut told = Vec::new();
         while self.second + 5 <= second {
@@ -55,7 +55,7 @@ impl Watch {
                         (AlarmRow::raise(before.as_ref(), id, reading, now.time), "raised")
                     }
                     AlarmState::Recovered => {
-                        (before.unwrap().recover(now.time, false).expect("only what stands ends"), "over")
+                        (before.unwrap().recover(now.time, false).expect("only a raised alarm recovers"), "over")
                     }
                 };
                 self.rows.insert(place, row);
@@ -115,9 +115,9 @@ fn ready_runs_that_nobody_takes_are_an_alarm_after_half_a_minute_and_until_a_min
 fn what_flaps_is_one_alarm_or_none() {
     let mut watch = Watch::new();
     let flapping = |now: Timestamp| backlog(3, None, usize::from(now.as_millis() / 1000 % 20 < 10));
-    assert_eq!(watch.until(600, cluster(flapping)), [""; 0], "it never holds for half a minute");
+    assert_eq!(watch.until(600, cluster(flapping)), [""; 0], "the condition is never true for 30 s");
     watch.until(700, cluster(|_| backlog(3, None, 0)));
-    assert_eq!(watch.until(1300, cluster(flapping)), [""; 0], "it is never gone for a minute");
+    assert_eq!(watch.until(1300, cluster(flapping)), [""; 0], "the condition is never false for a minute");
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn a_run_that_waits_too_long_is_an_alarm_until_the_wait_is_well_below() {
         let since = Some(now.as_millis() / 1000 - BEGAN - 500);
         backlog(3, since, 1)
     };
-    assert_eq!(watch.until(1500, cluster(near)), [""; 0], "500 s are more than 80 % of 600 s");
+    assert_eq!(watch.until(1500, cluster(near)), [""; 0], "500 s is more than 80% of 600 s");
     assert_eq!(watch.until(2000, cluster(|_| backlog(3, None, 1))), ["1565 backlog_age trade over"]);
 }
 
@@ -161,7 +161,7 @@ fn a_dead_run_is_an_alarm_at_once_and_names_how_many() {
     let dead = Finished { succeeded: 1_000, failed: 0, dead: 2 };
     assert_eq!(watch.until(10, lately(dead)), ["5 dead_run trade raised"]);
     let row = watch.rows.values().next().unwrap();
-    assert_eq!(row.reading.text, "2 runs of node group trade are dead: no retries or reclaims are left");
+    assert_eq!(row.reading.text, "2 runs in node group trade are dead (no retries or reclaims left); check their job logs");
     assert_eq!((row.reading.value, row.reading.severity), (2, AlarmSeverity::Warning));
 }
 
@@ -226,7 +226,7 @@ fn feedback_that_nobody_takes_is_an_alarm_before_it_is_dropped() {
     let mut watch = Watch::new();
     assert_eq!(watch.until(100, cluster(kept(799))), [""; 0]);
     assert_eq!(watch.until(200, cluster(kept(800))), ["105 feedback_backlog trade raised"]);
-    assert_eq!(watch.until(300, cluster(kept(640))), [""; 0], "64 % is a fifth below");
+    assert_eq!(watch.until(300, cluster(kept(640))), [""; 0], "64% is exactly 80% of the threshold");
     assert_eq!(watch.until(400, cluster(kept(639))), ["365 feedback_backlog trade over"]);
 }
 
@@ -280,12 +280,13 @@ fn a_new_leader_neither_raises_again_what_stands_nor_ends_what_it_has_not_watche
     watch.another_leader();
     assert_eq!(watch.until(100, lately(dead)), [""; 0]);
     let id = watch.rows.values().next().unwrap().id;
-    // It began without samples, so it sees no dead run; that says nothing before it has watched for the window.
+    // The new leader has no samples, so it sees no dead run. That proves nothing until it has observed a
+    // whole window.
     watch.another_leader();
     assert_eq!(watch.until(695, lately(Finished::default())), [""; 0]);
     let told = watch.until(900, lately(Finished::default()));
     assert_eq!(told, ["760 dead_run trade over"]);
-    assert_eq!(watch.rows.values().next().unwrap().id, id, "it was one alarm all the time");
+    assert_eq!(watch.rows.values().next().unwrap().id, id, "the alarm must keep its id");
 }
 
 #[test]

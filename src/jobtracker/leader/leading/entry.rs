@@ -1,4 +1,4 @@
-//! What goes into the next entry: what gathered in the lanes, a tick if something is due, and dispatches that ride along.
+//! Builds the next log entry from the queued commands, a tick if anything is due, and piggybacked dispatches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use crate::machine::command::{Dispatch, DispatchOnly, RunClass};
 use crate::machine::row::JobRow;
 use crate::machine::{BaseError, Command, LogEntry, Machine, level};
 
-/// Of so many runs that fall due together, the first ones are dispatched by the entry that says so, and the others by the next
-/// one: each may have to be read from disk while everything else waits.
+/// When many runs become due together, only this many are dispatched in the same entry as the tick, and the
+/// rest in the next entry. Each one may need a disk read, which blocks the leader's loop.
 const FORESEEN_MAX: usize = 32;
 
 impl Leading {
-    /// Closes an entry, if there is anything to propose at `at`.
+    /// Builds the next entry with the timestamp `at`, or returns `None` if there is nothing to propose.
     pub(in crate::jobtracker::leader) fn close_entry(
         &mut self,
         now: Instant,
@@ -30,7 +30,7 @@ impl Leading {
         self.tell_of_groups(at);
         let (roster, machine) = (self.dispatcher.roster(), &self.machine);
         let mut taken = self.lanes.take_entry(|group| {
-            // Where nothing can start, nothing is gained if submits wait.
+            // Throttling submissions gains nothing if no run of the group can start.
             roster.sessions(group).next().is_some() && {
                 let machine = machine.read();
                 let indexes = machine.tables().indexes();
@@ -51,7 +51,8 @@ impl Leading {
         Some((LogEntry { at, commands }, Proposed { origins, came, expected }))
     }
 
-    /// Once a minute: what the series are made of. Behind everything else, since it can wait.
+    /// Queues the node groups' statistics once a minute. They are not urgent, so they have the lowest
+    /// priority.
     fn tell_of_groups(&mut self, at: Timestamp) {
         if !self.gathered.is_due(at) {
             return;
@@ -62,12 +63,13 @@ impl Leading {
                     self.lanes.push(Lane::Log, Command::Stats(stats), Origin::Own);
                 });
             }
-            // A disk that fails here fails the next entry too, and that ends the node.
-            Err(error) => tracing::error!(%error, "the series miss a minute"),
+            // A disk failure here also fails the next entry, which stops the node.
+            Err(error) => tracing::error!(%error, "failed to collect node group statistics for this minute"),
         }
     }
 
-    /// What the commands of an entry will make ready or free, so that dispatches may ride along with them.
+    /// Predicts which runs the entry's commands make ready and which slots they free, so that the same entry
+    /// can dispatch them.
     fn foresee(
         &mut self,
         now: Instant,
@@ -85,7 +87,7 @@ impl Leading {
                 at_once.for_each(|spec| expect(spec));
             }
             if let Command::Tick = command {
-                // A disk that fails here fails the entry as well, and that ends the node.
+                // A disk failure here also fails the entry, which stops the node.
                 self.ripening(at).unwrap_or_default().iter().for_each(|job| expect(&job.spec));
             }
             if let Origin::Completed { session, executions, .. } = origin {
@@ -103,7 +105,7 @@ impl Leading {
         expected
     }
 
-    /// The jobs of which a run falls due until `at`, the first ones.
+    /// Returns the first jobs that have a run due by `at`.
     fn ripening(&self, at: Timestamp) -> Result<Vec<Arc<JobRow>>, BaseError> {
         let machine = self.machine.read();
         let tables = machine.tables();
@@ -162,13 +164,14 @@ impl Leading {
         suspects.into_iter().chain(intents.into_iter().filter_map(dispatch)).collect()
     }
 
-    /// The tables may be ahead of the replies that were seen here, so only they tell what is executing.
+    /// Refreshes the dispatcher's execution counts from the tables, which may be ahead of the replies that
+    /// the leader has processed.
     fn count_executing(&mut self, now: Instant, machine: &Machine, group: &NodeGroup) {
         let sessions: Vec<SessionId> = self.dispatcher.roster().sessions(group).collect();
         for session in sessions {
             let indexes = machine.tables().indexes();
             let executing = indexes.executing_on(session);
-            // What should run alone gets no more company.
+            // A TaskTracker that runs a suspected poison job receives no other runs.
             let is_quarantined =
                 indexes.has_suspect(session) || self.quarantining.get(group) == Some(&session);
             let slots = if is_quarantined { 0 } else { indexes.slots(session) };
@@ -176,7 +179,8 @@ impl Leading {
         }
     }
 
-    /// What is ready in a group, with what is in flight, without what was asked for.
+    /// Estimates a group's ready runs, including those that in-flight entries make ready and excluding those
+    /// that in-flight dispatches will take.
     fn estimate(&self, machine: &Machine, group: &NodeGroup) -> Option<Ready> {
         // A paused group becomes dirty again when it is resumed.
         if self.dispatcher.roster().free(group) == 0 || machine.tables().indexes().is_paused(group) {

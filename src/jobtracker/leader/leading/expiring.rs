@@ -1,36 +1,42 @@
-//! When old rows are forgotten: a bounded number at a time, about as often as that many grow old.
+//! Schedules retention cleanup. It purges old rows in bounded batches, about as often as a batch's worth of
+//! rows expires.
 //!
-//! Where a node group keeps as many as it may, one goes for each that starts: a thousand at a time, since everybody waits meanwhile,
-//! and since fewer lie side by side less often, which is what makes it cheap. All of it waits while a backlog is worked off.
+//! In a node group that is at its retention limit, one run is purged for each run that starts. Batches have
+//! about a thousand runs: larger ones would block all other commands for longer, and smaller ones would have
+//! fewer adjacent rows, which are cheap to delete. Cleanup is postponed while a backlog is being processed.
 //!
-//! Old runs are [searched for](crate::machine::search) on another thread, one search at a time: the next one would find the same.
+//! Another thread [searches](crate::machine::search) for old runs. Only one search runs at a time, because a
+//! second one would find the same runs.
 
 use std::time::{Duration, Instant};
 
-/// How often where there is little to forget.
+/// The cleanup interval when there is little to purge.
 const EVERY: Duration = Duration::from_secs(10);
-/// How soon again at the soonest: most of the log is for what is new.
+/// The shortest cleanup interval, which leaves most of the log for new work.
 const MORE_AFTER: Duration = Duration::from_millis(20);
-/// So many runs at a time, where one goes for each that starts.
+/// The batch size for node groups that are at their retention limit.
 const RUNS: usize = 1_024;
-/// After a search that was of no use, there is none for so long.
+/// How long searches are suspended after one that was useless.
 const SEARCH_AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// More ready runs of a node group than this are a backlog.
+/// A node group with more ready runs than this has a backlog.
 pub(super) const BACKLOG_RUNS: usize = 10_000;
-/// What each start from a backlog puts it off by, so that it waits where a thousand start in a second.
+/// Each run that starts from a backlog postpones cleanup by this much, so cleanup pauses at 1,000 starts per
+/// second.
 const START: Duration = Duration::from_millis(1);
 const PUT_OFF_MAX: Duration = Duration::from_secs(1);
-/// It waits no more when a node group keeps so many times what it may.
+/// Cleanup is no longer postponed once a node group retains this multiple of its limit.
 pub(super) const KEPT_TIMES_MAX: u64 = 10;
 
+/// Decides when the next cleanup is due.
 #[derive(Debug)]
 pub(super) struct Expiring {
     at: Instant,
     pause: Duration,
     has_more: bool,
-    /// When it was time last.
+    /// When cleanup was last due.
     last: Instant,
-    /// Runs that started since, for each of which another one is to go.
+    /// The runs that have started since then in groups at their retention limit. Each makes one old run
+    /// purgeable.
     outgrown: usize,
     search: Search,
     no_search_until: Instant,
@@ -40,7 +46,7 @@ pub(super) struct Expiring {
 enum Search {
     None,
     Wanted,
-    /// Until what it found is applied.
+    /// A search is running, or its result has not been applied yet.
     UnderWay,
 }
 
@@ -62,7 +68,7 @@ impl Expiring {
         self.at
     }
 
-    /// Whether it is time again.
+    /// Returns whether a cleanup is due, and if so schedules the next one.
     pub(super) fn is_due(&mut self, now: Instant) -> bool {
         if now < self.at {
             return false;
@@ -71,14 +77,15 @@ impl Expiring {
             self.at = now + MORE_AFTER;
             return false;
         }
-        // Until it is known what there is, there may be less than the last time.
+        // Assume that less is left than last time, until the result shows otherwise.
         self.pause = (self.pause * 2).min(EVERY);
         self.at = now + self.pause;
         (self.has_more, self.last, self.outgrown) = (false, now, 0);
         true
     }
 
-    /// It is time, and there are old runs. False if they go without a search.
+    /// Requests a search for old runs. Returns false if searches are suspended, in which case cleanup
+    /// proceeds without one.
     pub(super) fn want_search(&mut self, now: Instant) -> bool {
         if now >= self.no_search_until {
             self.search = Search::Wanted;
@@ -86,7 +93,7 @@ impl Expiring {
         self.search == Search::Wanted
     }
 
-    /// Whether a search begins now.
+    /// Starts the requested search, and returns whether there was one.
     pub(super) fn begin_search(&mut self) -> bool {
         let begins = self.search == Search::Wanted;
         if begins {
@@ -103,16 +110,16 @@ impl Expiring {
         self.no_search_until = now + SEARCH_AGAIN_AFTER;
     }
 
-    /// The last time did not reach.
+    /// Shortens the interval, because the last cleanup left rows to purge.
     pub(super) fn more(&mut self, now: Instant) {
         if !std::mem::replace(&mut self.has_more, true) {
             self.pause = (self.pause / 4).max(MORE_AFTER);
-            // It may have been due sooner, since a deleted job asks for it at any time.
+            // Never move the deadline later: deleting a job can request a cleanup at any time.
             self.at = self.at.min(now + self.pause);
         }
     }
 
-    /// So many runs started in a node group that keeps as many as it may.
+    /// Records runs that started in a node group that is at its retention limit.
     pub(super) fn outgrow(&mut self, started: usize) {
         self.outgrown += started;
         if self.outgrown >= RUNS {
@@ -120,9 +127,9 @@ impl Expiring {
         }
     }
 
-    /// So many runs started from a backlog.
+    /// Postpones cleanup, because runs started from a backlog.
     pub(super) fn put_off(&mut self, now: Instant, started: usize) {
-        // Other node groups wait with it.
+        // The cleanup of other node groups is postponed too.
         self.outgrown = 0;
         let by = START.saturating_mul(u32::try_from(started).unwrap_or(u32::MAX));
         self.at = self.at.max((self.at.max(now) + by).min(now + PUT_OFF_MAX));
@@ -134,7 +141,8 @@ mod tests {
     use super::*;
     use crate::domain::{Clock as _, SystemClock};
 
-    /// How many are left at most, and how often it was time, if so many grow old a second.
+    /// Simulates `per_second` expiring rows. Returns the peak number of unpurged rows and the number of
+    /// cleanups.
     fn left_at_most(per_second: u64, one_time: u64) -> (u64, u64) {
         let begin = SystemClock.monotonic();
         let mut expiring = Expiring::new(begin);

@@ -1,7 +1,8 @@
-//! Feedback to JobClients: what the tables have is told to who listens, and what they answer goes into the log.
+//! Delivers pending feedback to the listening JobClients, and writes their acknowledgements and failures to
+//! the log.
 //!
-//! A handler that succeeded is acknowledged nowhere but there: a leader that falls before the answer is committed leaves
-//! the feedback in the tables, and the next one tells it again.
+//! Only the log records that a handler succeeded. If the leader fails before the acknowledgement is
+//! committed, the feedback stays in the tables and the next leader delivers it again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,19 +21,20 @@ use crate::machine::limits::FEEDBACK_BATCH_MAX;
 use crate::machine::row::FeedbackRow;
 use crate::machine::{BaseError, Command, Machine};
 
-/// How soon feedback whose next try has come is found; the first try is told at once.
+/// The polling interval for feedback whose retry is due. The first attempt is delivered immediately.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// Read and told at a time for one group, under the tables' lock.
+/// The maximum number of items per group that are read in one pass, while the tables are locked.
 const TELL_MAX: usize = 128;
-/// What one message may carry, roughly; a single larger one goes alone.
+/// The approximate size limit of a message. A larger item is sent on its own.
 const MESSAGE_BYTES: usize = 1 << 20;
 
-/// Who listens, and which groups are to be looked at.
+/// The listening JobClients, and the groups that must be checked for deliverable feedback.
 #[derive(Debug)]
 pub(super) struct Notifying {
     notifier: ClientNotifier,
     outboxes: BTreeMap<u64, ClientOutbox>,
     dirty: BTreeSet<NodeGroup>,
+    /// When all listening groups are checked next.
     look_at: Instant,
 }
 
@@ -42,7 +44,8 @@ impl Notifying {
         Notifying { notifier, outboxes, dirty, look_at: now }
     }
 
-    /// A group that nobody listens for needs no look: it is found when somebody does.
+    /// Marks a group for checking, unless it has no listener. Such a group is checked when a listener
+    /// attaches.
     pub(super) fn look_at(&mut self, group: NodeGroup) {
         if self.notifier.groups().any(|listening| *listening == group) {
             self.dirty.insert(group);
@@ -64,7 +67,7 @@ impl Notifying {
 
     pub(super) fn show(&self, asked: oneshot::Sender<Vec<Listening>>) {
         let listeners = self.notifier.listeners().map(|(_, listening)| listening.clone()).collect();
-        // Who went away wants no answer.
+        // The requester may have gone away.
         let _ = asked.send(listeners);
     }
 
@@ -98,7 +101,7 @@ impl Leading {
         pass: Pass,
         done: Option<oneshot::Sender<()>>,
     ) {
-        // A stream that was cut off has nothing to say; what it handled is told again to somebody.
+        // Ignore messages from a stream that was closed. Its feedback is delivered again.
         let Some(client_group) = self.notifying.notifier.group_of(stream).cloned() else { return };
         let group = client_group.clone();
         let (command, runs) = match what {
@@ -119,17 +122,17 @@ impl Leading {
     /// Whether the feedback is within the listener's scope.
     fn may_acknowledge(&self, stream: u64, group: &NodeGroup, run: RunId) -> bool {
         self.notifying.notifier.scope_to_check(stream, run).is_none_or(|scope| {
-            // A disk that fails here fails the next entry too, and that ends the node.
+            // A disk failure here also fails the next entry, which stops the node.
             let row = self.machine.read().tables().feedback_row(group, run);
             matches!(row, Ok(Some(row)) if scope.has(&row.node_group, &row.kind))
         })
     }
 
-    /// Handlers that take too long have failed.
+    /// Records a failure for each handler that has timed out.
     pub(super) fn count_unanswered(&mut self, now: Instant) {
         for unanswered in self.notifying.notifier.unanswered(now, FEEDBACK_BATCH_MAX) {
             let (group, run) = (unanswered.node_group, unanswered.run);
-            let error = "the JobClient did not answer in time".to_owned();
+            let error = "the JobClient did not acknowledge the feedback in time".to_owned();
             let failures = vec![FeedbackFailure { run, attempt: unanswered.attempt, error }];
             let command = Command::FeedbackFailed(FeedbackFailed { client_group: group.clone(), failures });
             let (runs, done) = (vec![run], None);
@@ -137,7 +140,8 @@ impl Leading {
         }
     }
 
-    /// Tells what is due at `at` to who has room; a bounded number a look, and the rest at the next one.
+    /// Delivers the feedback that is due at `at` to listeners with free capacity. Each call delivers a
+    /// bounded number of items, and later calls deliver the rest.
     pub(in crate::jobtracker::leader) fn tell_clients(
         &mut self,
         now: Instant,
@@ -160,7 +164,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Returns whether to look again at once.
+    /// Delivers one group's feedback. Returns whether the group must be checked again immediately.
     fn tell_group(&mut self, now: Instant, at: Timestamp, group: &NodeGroup) -> Result<bool, BaseError> {
         let room = self.notifying.notifier.room(group).min(TELL_MAX);
         if room == 0 {
@@ -186,7 +190,7 @@ impl Leading {
         drop(machine);
         for (stream, letters) in letters {
             if !self.send_letters(stream, letters) {
-                // It does not read, or is gone: what it was told waits for another.
+                // The JobClient is not reading or has disconnected. Its feedback goes to another listener.
                 self.notifying.forget(stream);
             }
         }
@@ -198,17 +202,17 @@ impl Leading {
         letters.messages.into_iter().all(|message| outbox.try_send(ToClient::Feedback(message)).is_ok())
     }
 
-    /// The first runs whose feedback is due and not at a JobClient.
+    /// Returns the first runs whose feedback is due and not currently being handled by a JobClient.
     fn due(&self, machine: &Machine, group: &NodeGroup, at: Timestamp) -> Vec<RunId> {
         let Some(of_group) = machine.tables().indexes().feedback(group) else { return Vec::new() };
-        // A record's time is the cluster's, which the tables may have seen before this node's clock gets there.
+        // Retry times are in cluster time, and the state machine may be ahead of this node's clock.
         let at = at.max(machine.now());
         let due = of_group.pending().take_while(|(next_try, _)| *next_try <= at).map(|(_, run)| run);
         due.filter(|run| self.notifying.notifier.is_waiting(group, *run)).take(TELL_MAX).collect()
     }
 }
 
-/// What goes to one JobClient, in messages of a bounded size.
+/// The feedback for one JobClient, split into messages of bounded size.
 #[derive(Debug, Default)]
 struct Letters {
     messages: Vec<Vec<(RunId, Arc<FeedbackRow>)>>,

@@ -1,5 +1,7 @@
-//! What a leader gathers for the series of the node groups: how long runs waited and ran. Soft: what was not told when the
-//! term ends is lost with it. Counters never are, since the tables have them.
+//! Collects wait and run durations for the time series of the node groups.
+//!
+//! This is soft state: durations that are not written by the end of the term are lost. Counters are never
+//! lost, because they are in the tables.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -11,16 +13,17 @@ use crate::machine::row::{GroupRow, Row};
 use crate::machine::stats::{Histogram, SAMPLES_MAX};
 use crate::machine::{BaseError, Key, Machine};
 
-/// Groups of which spans are gathered between two samples; of more, counters alone are told.
+/// The maximum number of groups whose durations are collected per interval. Further groups report only their
+/// counters.
 const GROUPS_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub(super) struct Gathered {
     every: Millis,
-    /// When to tell next.
+    /// When the next sample is due.
     due: Timestamp,
     spans: BTreeMap<NodeGroup, Spans>,
-    /// The counters when they were last told, so that groups in which nothing happens cost no rows.
+    /// Each group's counters at its last sample, so that idle groups produce no rows.
     told: BTreeMap<NodeGroup, GroupRow>,
 }
 
@@ -32,7 +35,7 @@ struct Spans {
 }
 
 impl Gathered {
-    /// Told for the first time when a multiple of `every` has passed.
+    /// The first sample is due at the next multiple of `every`.
     pub(super) fn new(every: Millis, now: Timestamp) -> Gathered {
         let mut gathered =
             Gathered { every, due: Timestamp::ZERO, spans: BTreeMap::new(), told: BTreeMap::new() };
@@ -55,7 +58,7 @@ impl Gathered {
         self.spans.get_mut(group)
     }
 
-    /// Runs were dispatched at `now`; a run's first time tells how long it waited.
+    /// Records the wait time of the runs that were dispatched for the first time at `now`.
     pub(super) fn dispatched(&mut self, now: Timestamp, pushes: &[Push]) {
         for push in pushes.iter().filter(|push| push.attempt == 1) {
             let Some(spans) = self.of(&push.spec.node_group) else { continue };
@@ -67,7 +70,7 @@ impl Gathered {
         }
     }
 
-    /// Executions of a group's TaskTracker ended after these times.
+    /// Records the durations of finished executions of a group.
     pub(super) fn ran(&mut self, group: &NodeGroup, took: impl Iterator<Item = Millis>) {
         if let Some(spans) = self.of(group) {
             took.for_each(|span| spans.run.add(span));
@@ -78,7 +81,7 @@ impl Gathered {
         self.due <= now
     }
 
-    /// What is to be told of the time since the last call.
+    /// Returns the statistics for the time since the last call.
     pub(super) fn tell(&mut self, now: Timestamp, machine: &Machine) -> Result<Vec<Stats>, BaseError> {
         self.after(now);
         let tables = machine.tables();
@@ -88,7 +91,7 @@ impl Gathered {
         for row in tables.scan(Bound::Included(&from), &to) {
             let (Key::Group(group), Row::Group(counts)) = row? else { continue };
             let (spans, depth) = (self.spans.remove(&group), depths.remove(&group));
-            // What is forgotten changes no counter.
+            // Purging old runs does not count as activity.
             let counts = GroupRow { kept: 0, ..*counts };
             let is_quiet = self.told.get(&group) == Some(&counts);
             if spans.is_some() || depth.is_some() || !is_quiet {

@@ -1,7 +1,9 @@
-//! A leader's term as a synchronous core: messages and applied entries come in, entries and pushes go out.
+//! The synchronous core of a leader term. It consumes messages and applied entries, and produces new entries
+//! and pushes.
 //!
-//! The loop around it (`leader/mod.rs`) does the waiting. All that is here is soft: it is found again in the tables and in
-//! the hellos by the next leader. Commit, then push; act, then ack.
+//! The loop in `leader/mod.rs` does all the waiting. Everything here is soft state, which the next leader
+//! rebuilds from the tables and from the TaskTrackers' hello messages. A push or an acknowledgement is sent
+//! only after its entry is committed and applied.
 
 mod entry;
 mod expiring;
@@ -38,9 +40,11 @@ pub(super) use proposal::Proposed;
 pub use proposal::{Outcome, ToLeader};
 use sessions::{Stream, executions_of, send};
 
-/// How long nothing is proposed after consensus refused an entry, as it does to a leader that hears no majority.
+/// How long to stop proposing after Raft rejects an entry, as it does when the leader has lost contact with
+/// the majority.
 const REST: Duration = Duration::from_millis(50);
 
+/// The in-memory state of the leader during one term.
 #[derive(Debug)]
 pub(super) struct Leading {
     term: u64,
@@ -49,32 +53,32 @@ pub(super) struct Leading {
     lanes: Lanes<Origin>,
     streams: BTreeMap<SessionId, Stream>,
     by_stream: BTreeMap<u64, SessionId>,
-    /// Sessions whose streams did not take a message.
+    /// The sessions whose stream did not accept a message and must be closed.
     unread: Vec<SessionId>,
-    /// Groups in which something may be dispatched.
+    /// The groups that may have runs to dispatch.
     dirty: BTreeSet<NodeGroup>,
-    /// Runs that entries in flight make ready.
+    /// The runs that in-flight entries will make ready.
     expected: BTreeMap<NodeGroup, Ready>,
-    /// The session of each group to which the dispatch of a suspect is in flight.
+    /// For each group, the session to which the dispatch of a suspected poison job is in flight.
     quarantining: BTreeMap<NodeGroup, SessionId>,
     ticking: bool,
     next_due: Option<Timestamp>,
-    /// Something needs a plan.
+    /// Whether a periodic job may need its next occurrences planned.
     needs_plan: bool,
-    /// The calendar was asked, and its answer is not applied yet.
+    /// Whether a plan is being computed or has not been applied yet.
     planning: bool,
-    /// Sessions whose end is proposed.
+    /// The sessions for which `TrackerOffline` has been proposed.
     ending: BTreeSet<SessionId>,
     notifying: Notifying,
     expiring: Expiring,
     disk_low: Arc<AtomicBool>,
     gathered: Gathered,
-    /// No majority is heard: until then nothing is tried.
+    /// Nothing is proposed before this time, because Raft rejected the last entry.
     rests_until: Instant,
 }
 
 impl Leading {
-    /// A leader begins: what it must know is found in the tables.
+    /// Rebuilds the state for a new term from the tables.
     pub(super) fn recover(
         term: u64,
         machine: Arc<RwLock<Machine>>,
@@ -127,7 +131,7 @@ impl Leading {
             }
             ToLeader::Hello { hello, outbox, stream } => self.hello(hello, outbox, stream)?,
             ToLeader::From { stream, what, pass } => {
-                // A stream that another one replaced, or that was broken, has nothing to say.
+                // Ignore messages from a stream that was replaced or closed.
                 if let Some(session) = self.by_stream.get(&stream).copied() {
                     self.dispatcher.step(now, Event::Heard { session });
                     self.hear(now, session, what, pass)?;
@@ -153,13 +157,13 @@ impl Leading {
         Ok(())
     }
 
-    /// The loop was away for so long that it must have been frozen.
+    /// Handles a gap in the loop that was so long that the process must have been suspended.
     pub(super) fn thawed(&mut self, now: Instant) {
         self.dispatcher.step(now, Event::Thawed);
         self.notifying.thawed(now);
     }
 
-    /// Time passed: silence, overdue runs, old rows.
+    /// Handles timeouts: silent sessions, overdue runs and feedback, and retention cleanup.
     pub(super) fn tick(&mut self, now: Instant) {
         if planted::is(Bug::LaterTermsKeepNoTime) && self.term > 1 {
             return;
@@ -197,19 +201,19 @@ impl Leading {
         machine.feature_level() >= level::FORGET && machine.tables().has_old_runs()
     }
 
-    /// Whether old runs are to be searched for now; [`ToLeader::Found`] is the answer.
+    /// Returns whether to start a search for old runs now. The result arrives as [`ToLeader::SearchResult`].
     pub(super) fn begin_search(&mut self) -> bool {
         self.expiring.begin_search()
     }
 
-    /// When `tick` has something to do.
+    /// Returns when `tick` next has work to do.
     pub(super) fn next_tick(&self) -> Instant {
         let checks = self.dispatcher.next_check().into_iter().chain(self.notifying.next_check());
         let next = checks.fold(self.expiring.next(), Instant::min);
         next.max(self.rests_until)
     }
 
-    /// When something ripens, unless a tick is under way already or would be refused.
+    /// Returns when the next run becomes due, unless a tick is already in flight or would be rejected.
     pub(super) fn next_due(&self, now: Instant) -> Option<Timestamp> {
         self.next_due.filter(|_| !self.ticking && !self.rests(now))
     }
@@ -218,7 +222,7 @@ impl Leading {
         now < self.rests_until
     }
 
-    /// The jobs for which the calendar is to be asked, once each until it has answered.
+    /// Returns the periodic jobs that need planning. Returns none while an earlier plan is still pending.
     pub(super) fn take_unplanned(&mut self, now: Instant) -> Result<Vec<Unplanned>, BaseError> {
         if self.planning || self.rests(now) || !std::mem::take(&mut self.needs_plan) {
             return Ok(Vec::new());
@@ -236,7 +240,7 @@ impl Leading {
         Ok(unplanned)
     }
 
-    /// An entry was applied, or is lost.
+    /// Handles the result of a proposed entry, whether it was applied or not.
     pub(super) fn applied(
         &mut self,
         now: Instant,
@@ -271,7 +275,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Whatever became of a proposal, it is under way no more: slots that it would free are free, or are not.
+    /// Releases the bookkeeping of a proposal that is no longer in flight, whatever its result. This includes
+    /// the slots that it was expected to free.
     fn conclude(&mut self, now: Instant, origin: &Origin) {
         if let Origin::Completed { session, executions, .. } = origin {
             let (session, executions) = (*session, executions.len());
@@ -290,7 +295,7 @@ impl Leading {
         match (origin, reply) {
             (Origin::Caller { reply: caller, .. }, reply) => {
                 failpoint!("leader::before_reply");
-                // A caller that went away wants no answer.
+                // The caller may have gone away.
                 let _ = caller.send(Outcome::Applied { index, reply });
             }
             (Origin::Hello(attaching), Reply::Online(session)) => self.attach(now, session, *attaching)?,
@@ -307,7 +312,8 @@ impl Leading {
                 Origin::Dispatch { session, asked },
                 Reply::Refused(Refusal::Draining(_) | Refusal::Paused(_)),
             ) => {
-                // Held back in the same entry; others of its group may take what it was to get.
+                // The TaskTracker was drained or its group paused in the same entry. Other TaskTrackers of
+                // the group may take the runs.
                 self.dispatcher.step(now, Event::Lost { session, asked });
                 self.mark_dirty_group_of(session);
             }
@@ -318,7 +324,7 @@ impl Leading {
             (Origin::Offline { session, reason }, _) => {
                 failpoint!("leader::before_redispatch");
                 if reason == OfflineReason::Silent {
-                    tracing::warn!(%session, "a TaskTracker was silent for too long; its executions were reclaimed");
+                    tracing::warn!(%session, "TaskTracker heartbeat timed out; its executions were reclaimed");
                 }
                 self.ending.remove(&session);
                 self.end_session(now, session);
@@ -332,7 +338,7 @@ impl Leading {
                 send(&attaching.outbox, ToTracker::Refused(Refused::SessionEnded));
             }
             (Origin::Feedback { done, .. }, _) => {
-                // Who went away wants no answer.
+                // The caller may have gone away.
                 let _ = done.map(|done| done.send(()));
             }
             (Origin::Completed { .. } | Origin::Search | Origin::Own, _) => {}
@@ -377,7 +383,7 @@ impl Leading {
                 }
                 Origin::Tick => self.ticking = false,
                 Origin::Plan => (self.needs_plan, self.planning) = (true, false),
-                // The TaskTracker keeps what is not acknowledged and sends it to whoever leads next.
+                // The TaskTracker retains unacknowledged messages and resends them to the next leader.
                 Origin::Completed { session, .. }
                 | Origin::BizLogs { session, .. }
                 | Origin::Samples { session, .. } => self.break_stream(now, session),
@@ -389,7 +395,8 @@ impl Leading {
         }
     }
 
-    /// Leadership is over: what was not proposed surely was not applied, and the sessions look for the next leader.
+    /// Ends the term. Commands that are still queued are reported as not applied, and the sessions are sent
+    /// to find the next leader.
     pub(super) fn end(mut self, now: Instant) {
         let waiting: Vec<Origin> = self.lanes.drain().map(|(_, origin)| origin).collect();
         self.lost(now, waiting, true);

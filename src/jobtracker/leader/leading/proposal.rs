@@ -1,4 +1,5 @@
-//! What is asked of a leader, who wants to know what became of it, and what a proposed entry will bring.
+//! The messages to the leader's loop, and the bookkeeping that routes each command's result back to its
+//! origin.
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -10,20 +11,20 @@ use crate::jobtracker::session::{ClientOutbox, FromClient, FromTracker, Hello, O
 use crate::machine::command::{Forget, JobPlan, OfflineReason};
 use crate::machine::{Applied, Command, LogEntry, Reply};
 
-/// What became of a caller's command.
+/// The result of a caller's command.
 #[derive(Debug)]
 pub enum Outcome {
     Applied {
         index: u64,
         reply: Reply,
     },
-    /// Surely never proposed.
+    /// The command was definitely not applied.
     NotApplied,
-    /// Proposed, and then leadership was lost: nobody can tell yet.
+    /// Leadership was lost after the command was proposed, so it may or may not be applied.
     Unknown,
 }
 
-/// What reaches the leader's loop.
+/// A message to the leader's loop.
 #[derive(Debug)]
 pub enum ToLeader {
     Propose {
@@ -46,9 +47,9 @@ pub enum ToLeader {
         stream: u64,
     },
     Planned(Vec<JobPlan>),
-    /// What the search for old runs found.
+    /// The result of the search for old runs.
     Found(Option<Forget>),
-    /// A JobClient listens.
+    /// A JobClient starts listening for feedback.
     Listen {
         listening: Listening,
         outbox: ClientOutbox,
@@ -58,18 +59,18 @@ pub enum ToLeader {
         stream: u64,
         what: FromClient,
         pass: Pass,
-        /// Told when it is committed; dropped if that is not known.
+        /// Signalled when the message is committed, and dropped if that is uncertain.
         done: Option<oneshot::Sender<()>>,
     },
     /// A JobClient's stream ended.
     Unlisten {
         stream: u64,
     },
-    /// Who listens now.
+    /// Requests the list of listening JobClients.
     Listeners(oneshot::Sender<Vec<Listening>>),
 }
 
-/// Who wants to know what became of a command.
+/// The source of a command, which determines how its result is handled.
 #[derive(Debug)]
 pub(super) enum Origin {
     Caller {
@@ -103,7 +104,7 @@ pub(super) enum Origin {
     Plan,
     Search,
     Tick,
-    /// What JobClients answered, or did not.
+    /// An acknowledgement or failure from a JobClient, or a handler timeout.
     Feedback {
         group: NodeGroup,
         runs: Vec<RunId>,
@@ -114,7 +115,7 @@ pub(super) enum Origin {
 }
 
 impl Origin {
-    /// When it was asked for, if somebody did.
+    /// Returns when the command was admitted, or `None` if it has no admission permit.
     pub(super) fn came(&self) -> Option<Instant> {
         match self {
             Origin::Caller { _pass: pass, .. }
@@ -133,7 +134,7 @@ impl Origin {
     }
 }
 
-/// A session whose `TrackerOnline` is under way.
+/// A session whose `TrackerOnline` command is in flight.
 #[derive(Debug)]
 pub(super) struct Attaching {
     pub(super) hello: Hello,
@@ -141,21 +142,22 @@ pub(super) struct Attaching {
     pub(super) stream: u64,
 }
 
-/// An entry to propose, and who waits for what in it.
+/// An entry to propose, with its bookkeeping.
 pub(in crate::jobtracker::leader) type Closed = (LogEntry, Proposed);
 
-/// What a proposed entry will bring.
+/// The bookkeeping for an entry that is in flight.
 #[derive(Debug)]
 pub(in crate::jobtracker::leader) struct Proposed {
     pub(super) origins: Vec<Origin>,
-    /// When the first thing in it was asked for.
+    /// When the entry's earliest command was admitted.
     pub(in crate::jobtracker::leader) came: Instant,
-    /// Runs that it makes ready, so that an entry after it does not forget them.
+    /// The runs that the entry will make ready, so that later entries take them into account.
     pub(super) expected: Vec<(NodeGroup, Kind, usize)>,
 }
 
 impl Proposed {
-    /// After the term: the callers hear what became of their commands; the sessions have gone to the next leader.
+    /// Reports the results to the callers after the term has ended. Sessions need none, because they have
+    /// moved to the next leader.
     pub(in crate::jobtracker::leader) fn conclude(self, result: Result<Applied, Outcome>) {
         let callers = self.origins.into_iter().map(|origin| match origin {
             Origin::Caller { reply, .. } => Some(reply),
@@ -183,7 +185,7 @@ impl Proposed {
                 None if definite => Outcome::NotApplied,
                 None => Outcome::Unknown,
             };
-            // A caller that went away wants no answer.
+            // The caller may have gone away.
             let _ = caller.map(|caller| caller.send(outcome));
         }
     }

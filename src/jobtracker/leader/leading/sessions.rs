@@ -1,4 +1,5 @@
-//! What TaskTrackers say on their streams, and what they are told.
+//! Handles the messages that TaskTrackers send on their session streams, and sends the leader's messages to
+//! them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,16 +27,17 @@ use crate::machine::row::{LiveState, TrackerRow};
 use crate::machine::{BaseError, Command, Machine, ReadyGroup};
 use crate::planted::{self, Bug};
 
-/// Every so many heartbeats a session's executions are compared with what it says it runs.
+/// The number of heartbeats between comparisons of a session's executions with the ones that its TaskTracker
+/// reports as running.
 const AUDIT_EVERY: u64 = 10;
-/// What was pushed within this time may still be on its way.
+/// An execution that was pushed within this time may still be in transit.
 const AUDIT_SPARES: Millis = Millis::from_secs(5);
 
 /// A session's open stream.
 #[derive(Debug)]
 pub(super) struct Stream {
     pub(super) number: u64,
-    /// Which one of its process it is, as the hello said.
+    /// The stream's sequence number within the TaskTracker process, from its hello.
     pub(super) stream_number: u64,
     pub(super) outbox: Outbox,
 }
@@ -48,7 +50,8 @@ impl Leading {
         let known = self.machine.read().tables().tracker_row(&hello.node_group, &hello.identity)?;
         let rival = known.filter(|row| row.is_online() && row.start != hello.start).map(|row| row.session);
         if rival.is_some_and(|session| self.dispatcher.roster().is_attached(session)) {
-            // The stream is there and its process may live: two holders of one identity would each think they are it.
+            // The other process still has a stream and may be alive. Two processes must not hold one
+            // identity.
             send(&outbox, ToTracker::Refused(Refused::IdentityInUse));
             return Ok(());
         }
@@ -113,7 +116,8 @@ impl Leading {
         Ok(())
     }
 
-    /// The TaskTracker's own wish: as if its hello had said so.
+    /// Applies a concurrency change that the TaskTracker requested, as if its hello had specified the new
+    /// value.
     fn resize(&mut self, session: SessionId, capacity: u32) -> Result<(), BaseError> {
         let machine = Arc::clone(&self.machine);
         let machine = machine.read();
@@ -130,7 +134,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Those that a TaskTracker of another name has: they are not this one's to end.
+    /// Returns the executions that belong to a different TaskTracker, which this session must not affect.
     fn of_strangers(
         &self,
         session: SessionId,
@@ -141,7 +145,8 @@ impl Leading {
         executions.filter(|execution| machine.tables().is_foreign_execution(*execution, name)).collect()
     }
 
-    /// What is not its own is acknowledged like any other result that comes too late, and changes nothing.
+    /// Removes the results of other TaskTrackers' executions. They are acknowledged as stale and change
+    /// nothing.
     fn without_strangers(
         &mut self,
         session: SessionId,
@@ -149,7 +154,7 @@ impl Leading {
     ) -> Vec<ExecutionResult> {
         let strangers = self.of_strangers(session, results.iter().map(|result| result.execution));
         if !strangers.is_empty() {
-            tracing::warn!(%session, ?strangers, "a TaskTracker sent results of executions that another one has");
+            tracing::warn!(%session, ?strangers, "a TaskTracker sent results for executions that belong to another TaskTracker");
             results.retain(|result| !strangers.contains(&result.execution));
             let stale = strangers.into_iter().map(|execution| (execution, CompleteAnswer::Stale)).collect();
             self.tell(session, ToTracker::CompletedAck(stale));
@@ -158,7 +163,7 @@ impl Leading {
     }
 
     fn completed(&mut self, session: SessionId, results: Vec<ExecutionResult>, pass: Pass) {
-        // An execution that has ended may write no more, so what it said goes before its result.
+        // A finished execution can no longer write log lines, so its queued lines must precede its result.
         let said = |origin: &Origin| matches!(origin, Origin::BizLogs { session: by, .. } if *by == session);
         self.lanes.promote_logs(said);
         self.gather(session, &results);
@@ -185,7 +190,8 @@ impl Leading {
         push(part, pass);
     }
 
-    /// A result that comes again, on another stream, is gathered again: the series may show it twice, the tables do not.
+    /// Records execution durations. A result that is resent on another stream counts twice in the time
+    /// series, but not in the tables.
     fn gather(&mut self, session: SessionId, results: &[ExecutionResult]) {
         let machine = Arc::clone(&self.machine);
         if let Some((group, _)) = machine.read().tables().indexes().session(session) {
@@ -196,7 +202,8 @@ impl Leading {
     fn biz_logs(&mut self, session: SessionId, lines: Vec<Lines>, pass: Pass) {
         let last = |lines: &Lines| (lines.first + lines.lines.len() as u64).saturating_sub(1);
         let up_to = lines.iter().map(|lines| (lines.execution, last(lines))).collect();
-        // Lines for executions of others are acknowledged and dropped, like lines that come too late.
+        // Lines for other TaskTrackers' executions are acknowledged and dropped, like lines that arrive too
+        // late.
         let strangers = self.of_strangers(session, lines.iter().map(|lines| lines.execution));
         let lines = lines.into_iter().filter(|lines| !strangers.contains(&lines.execution)).map(|lines| {
             let Lines { execution, first, lines } = lines;
@@ -221,7 +228,8 @@ impl Leading {
         self.lanes.push(Lane::Log, command, Origin::Samples { session, up_to, _pass: pass });
     }
 
-    /// JobAsk: executions that the tables have and the TaskTracker does not name, old enough to have arrived.
+    /// Asks the TaskTracker about executions that the tables assign to it but it does not report, once they
+    /// are old enough to have arrived. This is LTS's JobAsk.
     fn audit(&mut self, session: SessionId, running: &BTreeSet<ExecutionId>) -> Result<(), BaseError> {
         let machine = self.machine.read();
         let (indexes, now) = (machine.tables().indexes(), machine.now());
@@ -242,7 +250,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Tells a session what operators say of its TaskTracker.
+    /// Sends a session the drain state and concurrency that operators have set for its TaskTracker.
     pub(super) fn tell_holds(&mut self, session: SessionId) -> Result<(), BaseError> {
         let row = {
             let machine = self.machine.read();
@@ -258,7 +266,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Those of the executions that are still this session's.
+    /// Returns the executions that still belong to this session.
     fn held(&self, session: SessionId, executions: Vec<ExecutionId>) -> Vec<ExecutionId> {
         let machine = self.machine.read();
         let indexes = machine.tables().indexes();
@@ -273,7 +281,7 @@ impl Leading {
         }
     }
 
-    /// Forgets a session's stream; what was said on it and not read is read no more.
+    /// Removes a session's stream. Messages from it that have not been processed yet are ignored.
     fn close_stream(&mut self, session: SessionId) -> Option<Stream> {
         let stream = self.streams.remove(&session)?;
         self.by_stream.remove(&stream.number);
@@ -295,12 +303,13 @@ impl Leading {
         failpoint!("leader::before_welcome");
         let Attaching { hello, outbox, stream } = attaching;
         if self.streams.get(&session).is_some_and(|open| open.stream_number > hello.stream_number) {
-            // On its way through a relay it was overtaken by the hello of a newer stream.
+            // The hello of a newer stream overtook this one while it was being relayed.
             send(&outbox, ToTracker::Refused(Refused::Replaced));
             return Ok(());
         }
         if outbox.is_closed() {
-            // The stream broke meanwhile: nobody is there, though the session lives until it has been silent for too long.
+            // The stream has closed in the meantime. The session stays online until its heartbeat timeout
+            // expires.
             self.dispatcher.step(now, Event::Known { session, node_group: hello.node_group });
             return Ok(());
         }
@@ -309,7 +318,7 @@ impl Leading {
         let held: BTreeSet<ExecutionId> = hello.running.union(&hello.owed).copied().collect();
         send(&outbox, ToTracker::Welcome { session, term: self.term });
         if let Some(row) = machine.tables().tracker_row(&hello.node_group, &hello.identity)? {
-            // A welcome takes back what was said before, so only what holds is to be told.
+            // A welcome resets earlier overrides, so only the active ones need to be sent.
             let [drain, resize] = holds(&row);
             if row.drained.is_some() {
                 send(&outbox, drain);
@@ -323,7 +332,7 @@ impl Leading {
                 Some((run, holder)) if holder == session => is_stopped(&machine, run)?
                     .then(|| machine.tables().why_stopped(run, *execution))
                     .transpose()?,
-                Some(_) | None => Some("taken back".to_owned()),
+                Some(_) | None => Some("reclaimed".to_owned()),
             };
             if let Some(why) = why.filter(|_| !planted::is(Bug::TerminateIsSentOnce)) {
                 send(&outbox, ToTracker::Terminate { execution: *execution, why });
@@ -333,7 +342,7 @@ impl Leading {
         let (stopped, wanted): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(_, stopped)| *stopped);
         let pushes: Vec<Push> = wanted.into_iter().map(|(push, _)| push).collect();
         if !stopped.is_empty() {
-            // They never began there, and shall not any more.
+            // These executions never started on the TaskTracker and must not start now.
             let executions = stopped.into_iter().map(|(push, _)| push.execution).collect();
             let reclaim = Reclaim { executions, reason: ReclaimReason::Unknown };
             self.lanes.push(Lane::Drain, Command::Reclaim(reclaim), Origin::Own);
@@ -363,7 +372,7 @@ impl Leading {
 
     pub(super) fn started(&mut self, now: Instant, session: SessionId, asked: u32, pushes: Vec<Push>) {
         self.dispatcher.step(now, Event::Started { session, asked, pushes: pushes.clone() });
-        // While it was under way, slots may have been counted as both asked for and executing.
+        // While the dispatch was in flight, its slots may have been counted as both requested and executing.
         self.mark_dirty_group_of(session);
         if !pushes.is_empty() {
             self.gathered.dispatched(self.machine.read().now(), &pushes);
@@ -373,7 +382,9 @@ impl Leading {
         }
     }
 
-    /// For each run that starts another one grows old, unless they come from a backlog, and there is room for what is kept longer.
+    /// Adjusts the cleanup schedule after runs have started. At the retention limit, each start makes one old
+    /// run purgeable. Cleanup is postponed instead if the runs come from a backlog and there is space to
+    /// retain more.
     fn time_forgetting(&mut self, now: Instant, session: SessionId, started: usize) {
         let machine = self.machine.read();
         let tables = machine.tables();
@@ -403,7 +414,8 @@ impl Leading {
         }
     }
 
-    /// Makes a session say hello again; it stays known, so that its silence is still seen.
+    /// Closes a session's stream, so that the TaskTracker sends a new hello. The session stays known, so its
+    /// heartbeat timeout still applies.
     pub(super) fn break_stream(&mut self, now: Instant, session: SessionId) {
         if let Some(stream) = self.close_stream(session) {
             self.dispatcher.step(now, Event::Detached { session, stream: stream.number });
@@ -411,18 +423,19 @@ impl Leading {
         }
     }
 
-    /// Sends to a session if its stream is open; one that does not read is cut off and comes back.
+    /// Sends a message if the session's stream is open. A stream that is not being read is closed, and the
+    /// TaskTracker reconnects.
     pub(super) fn tell(&mut self, session: SessionId, message: ToTracker) {
         if let Some(stream) = self.streams.get(&session)
             && !send(&stream.outbox, message)
         {
-            // Dropping the outbox ends the stream, and the TaskTracker says hello again.
+            // Dropping the outbox ends the stream, and the TaskTracker then sends a new hello.
             self.unread.push(session);
         }
     }
 }
 
-/// False if the stream does not read or is gone.
+/// Queues a message. Returns false if the outbox is full or closed.
 pub(super) fn send(outbox: &Outbox, message: ToTracker) -> bool {
     match outbox.try_send(message) {
         Ok(()) => true,
@@ -430,7 +443,8 @@ pub(super) fn send(outbox: &Outbox, message: ToTracker) -> bool {
     }
 }
 
-/// What operators say of a TaskTracker, and what they say no longer.
+/// Returns the messages that set or clear the operator overrides of a TaskTracker: drain state and
+/// concurrency.
 fn holds(row: &TrackerRow) -> [ToTracker; 2] {
     let drained = row.drained.as_ref();
     let drain = ToTracker::Drain {
@@ -445,7 +459,8 @@ fn is_stopped(machine: &Machine, run: RunId) -> Result<bool, BaseError> {
     Ok(machine.tables().live_run(run)?.is_none_or(|live| live.stop.is_some()))
 }
 
-/// The session's executions as pushes, found again in the tables, and whether they were told to stop.
+/// Rebuilds the pushes for a session's executions from the tables. Each comes with whether the execution was
+/// asked to stop.
 pub(super) fn executions_of(
     machine: &Machine,
     session: SessionId,

@@ -1,11 +1,12 @@
-//! Quarantine for suspects: runs that lost their TaskTracker twice and may be what kills it.
+//! Quarantines suspected poison jobs ("suspects"): runs that have lost their TaskTracker twice and may be
+//! causing it to crash.
 //!
-//! A TaskTracker that executes a suspect gets no further runs, so that a crash does not count against the same neighbours again.
-//! At most a quarter of the TaskTrackers that take the same kinds, and at least one, are quarantined at a time. Other suspects
-//! wait, and ordinary runs pass them.
+//! A TaskTracker that executes a suspect receives no further runs, so that another crash does not count
+//! against unrelated runs again. At most a quarter of the TaskTrackers that accept the same kinds, but at
+//! least one, are quarantined at a time. Other suspects wait, and ordinary runs overtake them.
 //!
-//! Below feature level 7 a dispatch cannot pass a suspect. The leader then dispatches up to the first suspect, one command at a
-//! time, and every TaskTracker may be quarantined.
+//! Below feature level 7, a dispatch cannot skip a suspect. The leader then dispatches up to the first
+//! suspect, one command at a time, and every TaskTracker may be quarantined.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +20,8 @@ use crate::machine::{Command, Machine, ReadyGroup};
 const QUARANTINE_SHARE: usize = 4;
 
 impl Leading {
-    /// Starts the group's next suspect if it is first in the queue and the quarantine has room. It goes to the TaskTracker that
-    /// executes least.
+    /// Dispatches the group's next suspect if it is first in the queue and another TaskTracker may be
+    /// quarantined. The least loaded TaskTracker receives it.
     pub(super) fn quarantine(
         &mut self,
         machine: &Machine,
@@ -53,13 +54,14 @@ impl Leading {
         Some((Command::DispatchOnly(dispatch), Origin::Dispatch { session, asked: 1 }))
     }
 
-    /// Forgets the suspects whose dispatch is no longer in flight.
+    /// Clears the quarantine markers of dispatches that are no longer in flight.
     pub(super) fn settle_quarantine(&mut self) {
         let roster = self.dispatcher.roster();
         self.quarantining.retain(|_, session| roster.asked_of(*session) > 0);
     }
 
-    /// Below feature level 7, the next dispatch of a group that has a suspect; the one after it follows when this one is applied.
+    /// Returns the next dispatch for a group that has a suspect, below feature level 7. Only one such
+    /// dispatch is in flight at a time.
     pub(super) fn dispatch_around_suspects(
         &mut self,
         machine: &Machine,
