@@ -1,4 +1,5 @@
-//! Tells a connection of the calls on it: each lasts until its answer has been sent, or nobody wants it any more.
+//! Middleware that counts the in-flight requests of each connection. A request is in flight until its
+//! response has been sent or dropped.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -13,7 +14,7 @@ use super::places::{Call, Use};
 
 const HEALTH_WATCH: &str = "/grpc.health.v1.Health/Watch";
 
-/// A service whose calls are counted, if it is served on a [`Connection`](super::Connection).
+/// Wraps a service to track its requests, if it is served on a [`Connection`](super::Connection).
 #[derive(Clone, Debug)]
 pub struct Counted<S>(pub S);
 
@@ -35,7 +36,8 @@ where
     }
 
     fn call(&mut self, request: http::Request<Asked>) -> Self::Future {
-        // Anyone may watch the health service forever, so that stream must not protect its connection from eviction.
+        // Any client may watch the health service forever, so that stream must not protect its connection
+        // from eviction.
         let origin = request.extensions().get::<Origin>().filter(|_| request.uri().path() != HEALTH_WATCH);
         let call = origin.map(|origin| Use::begin(&origin.using));
         let answering = self.0.call(request);
@@ -43,7 +45,7 @@ where
     }
 }
 
-/// The body of an answer, which is under way until it is dropped.
+/// A response body that keeps its request counted as in flight until it is dropped.
 #[derive(Debug)]
 pub struct Answer<B> {
     body: B,

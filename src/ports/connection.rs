@@ -1,6 +1,7 @@
-//! One connection: closed when its head does not come in time, or when it must give way to another.
+//! An accepted connection, which is closed if its request head does not arrive in time or if it is evicted.
 //!
-//! A head is that of a first request, or HTTP/2's preface; later on HTTP/2's own pings look after the connection.
+//! The head is the header block of the first HTTP/1 request, or the HTTP/2 preface. After that, HTTP/2 pings
+//! detect dead connections.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,12 +19,12 @@ use crate::tls::Incoming;
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const END_OF_HEAD: &[u8] = b"\r\n\r\n";
 
-/// A connection that has a place.
+/// A connection that holds a permit from the connection limiter.
 #[derive(Debug)]
 pub struct Connection {
     incoming: Incoming,
     from: SocketAddr,
-    /// None once the head was read.
+    /// `None` once the head has been read.
     head: Option<Head>,
     place: Place,
 }
@@ -40,7 +41,7 @@ impl Connection {
     }
 }
 
-/// What each request on a connection brings along of it.
+/// The connection details that are attached to each request.
 #[derive(Clone, Debug)]
 pub struct Origin {
     /// The client's address: that of the connection, or the one that a trusted proxy reported.
@@ -49,7 +50,8 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Marks a call as waiting for its body. If the port is full, a connection with only stalled uploads is evicted.
+    /// Marks a request as waiting for its body. At the connection limit, a connection with only stalled
+    /// uploads can be evicted.
     pub fn upload(&self) -> Upload {
         self.using.upload()
     }
@@ -61,18 +63,18 @@ struct Head {
     until: Pin<Box<Sleep>>,
 }
 
-/// What was read of a connection so far.
+/// Scans the first bytes of a connection for the end of the head.
 #[derive(Debug, Default)]
 struct Seen {
     bytes: usize,
-    /// Whether all of it is how HTTP/2 begins.
+    /// Whether all bytes so far match the HTTP/2 preface.
     preface: bool,
-    /// How many bytes of the end of a head came last.
+    /// How many bytes of `END_OF_HEAD` have just been matched.
     matched: usize,
 }
 
 impl Seen {
-    /// Whether the head, or the preface, is complete with these bytes.
+    /// Consumes `bytes` and returns whether the head or the preface is complete.
     fn read(&mut self, bytes: &[u8]) -> bool {
         if self.bytes == 0 {
             self.preface = true;
@@ -121,7 +123,7 @@ impl AsyncRead for Connection {
             if head.seen.read(&buffer.filled()[before..]) {
                 connection.head = None;
             } else if head.until.as_mut().poll(context).is_ready() {
-                // A byte now and then is no head either.
+                // The timeout also applies to a client that trickles bytes (Slowloris).
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
         }
@@ -179,8 +181,8 @@ mod tests {
         assert_eq!(complete_after(request, request.len()), Some(request.len()));
         assert_eq!(complete_after(&request[..request.len() - 1], 1), None);
         assert_eq!(complete_after(PREFACE, 1), Some(PREFACE.len()));
-        assert_eq!(complete_after(&PREFACE[..PREFACE.len() - 1], 1), None, "its empty line is in the middle");
-        assert_eq!(complete_after(b"PRI /x HTTP/1.1\r\n\r\n", 1), Some(19), "a request that begins like it");
+        assert_eq!(complete_after(&PREFACE[..PREFACE.len() - 1], 1), None, "the empty line inside the preface does not end it");
+        assert_eq!(complete_after(b"PRI /x HTTP/1.1\r\n\r\n", 1), Some(19), "an HTTP/1 request that starts like the preface");
         assert_eq!(complete_after(b"a\r\r\n\r\n", 1), Some(6));
         assert_eq!(complete_after(b"\r\n\r", 1), None);
     }

@@ -1,9 +1,9 @@
-//! The connections that a port takes: no more than it has places for, and none that says nothing.
+//! Accepts connections up to a limit, and closes those that send no request.
 //!
-//! A place is taken before a connection is accepted. When none is left, whoever has had no call for longest, and for long
-//! enough, gives way; while all are in use, who comes waits in the listener's queue. So idle connections cost nothing as long
-//! as there is room, and never keep out those who have something to say. When the process has no file descriptor left the
-//! listener rests instead of trying again at once. Not here: what is served on a connection.
+//! A permit is acquired before each connection is accepted. When none is free, the connection that has been
+//! idle longest is evicted, provided that it has been idle long enough. If all are in use, new connections
+//! wait in the listen backlog. Idle connections are therefore left alone below the limit and never lock out
+//! active clients. When the process runs out of file descriptors, the listener backs off instead of spinning.
 
 mod calls;
 mod connection;
@@ -25,11 +25,12 @@ pub use proxies::{Network, client_address};
 
 use crate::tls::Port;
 
-/// How long the listener rests when the system has nothing left to accept a connection with.
+/// How long the listener waits after the system lacked the resources to accept a connection.
 const REST: Duration = Duration::from_millis(100);
 
-/// Connections as they come, within the limits. It never ends and gives no error, since either would end the server. One
-/// that has not sent a complete head of a request, or HTTP/2's preface, within `head_within` is closed.
+/// Returns the stream of accepted connections, within the limit. The stream never ends or yields an error,
+/// because either would stop the server. A connection is closed if it does not send a complete request head
+/// or the HTTP/2 preface within `head_timeout`.
 pub fn accept(
     listener: TcpListener,
     port: Port,
@@ -39,9 +40,10 @@ pub fn accept(
     unfold((listener, port, places), move |(listener, port, places)| async move {
         let place = places.take().await;
         let (tcp, from) = next(&listener).await;
-        // tonic ignores its own nodelay for listeners that it did not bind: 43 ms for each small answer.
+        // tonic does not set TCP_NODELAY on listeners that it did not bind, which would add 43 ms to each
+        // small response.
         if let Err(error) = tcp.set_nodelay(true) {
-            tracing::debug!(%error, "a connection is gone already");
+            tracing::debug!(%error, "cannot set TCP_NODELAY; the connection is already closed");
         }
         let incoming = port.incoming(tcp, from);
         Some((Ok(Connection::new(incoming, from, place, head_within)), (listener, port, places)))
@@ -56,7 +58,7 @@ async fn next(listener: &TcpListener) -> (TcpStream, SocketAddr) {
             Err(error) if is_gone(&error) => {}
             Err(error) => {
                 if !told {
-                    tracing::warn!(%error, "no connection can be accepted; see open_files in `raftsman help alarms`");
+                    tracing::warn!(%error, "cannot accept connections; see open_files in `raftsman help alarms`");
                     told = true;
                 }
                 tokio::time::sleep(REST).await;
@@ -65,7 +67,7 @@ async fn next(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     }
 }
 
-/// Whether only this one connection failed, before it was accepted.
+/// Returns whether the error affects only one connection, which failed before it was accepted.
 fn is_gone(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)

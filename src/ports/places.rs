@@ -1,4 +1,5 @@
-//! The places of one port: who has one, for how long it has been idle, and who gives way when none is left.
+//! The connection limiter of one port. It tracks how long each connection has been idle, and evicts the
+//! longest-idle one at the limit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,21 +14,21 @@ use tokio::time::Instant;
 
 /// A connection that has sent no request, or whose upload has stalled, may be evicted after this time.
 const SAYS_NOTHING: Duration = Duration::from_secs(1);
-/// How soon it is looked again who may give way.
+/// How often a full port checks again for a connection to evict.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// Being full is told once in this time.
+/// The minimum interval between warnings that the limit is reached.
 const TELL_EVERY: Duration = Duration::from_secs(60);
 
-/// All places of one port; clones are the same.
+/// Limits the open connections of one port. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct Places(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    /// For people: whose connections these are.
+    /// Describes the port's clients for the log.
     of: &'static str,
     most: usize,
-    /// Who has had no call for so long may have to give way.
+    /// A connection that has had no request for this long may be evicted.
     idle_for: Duration,
     free: Arc<Semaphore>,
     taken: Mutex<Taken>,
@@ -41,7 +42,7 @@ struct Taken {
     told: Option<Instant>,
 }
 
-/// The right to one connection, until it is dropped.
+/// The permit for one connection. Dropping it frees the capacity.
 #[derive(Debug)]
 pub(super) struct Place {
     number: u64,
@@ -56,7 +57,7 @@ impl Drop for Place {
     }
 }
 
-/// What a connection is used for; clones are the same.
+/// The request activity of one connection. Clones share their state.
 #[derive(Clone, Debug)]
 pub(super) struct Use(Arc<InUse>);
 
@@ -70,17 +71,17 @@ struct InUse {
 #[derive(Debug)]
 struct Calls {
     under_way: usize,
-    /// Those of them that wait for their request body.
+    /// The in-flight requests that are waiting for their body.
     uploads: usize,
-    /// The latest time at which one of those bodies was not behind.
+    /// The latest time at which one of those bodies was keeping up with the minimum rate.
     uploaded: Instant,
-    /// There was one.
+    /// Whether the connection has ever had a request.
     ever: bool,
-    /// When the last one ended, or the connection was made.
+    /// When the last request ended, or when the connection was accepted.
     since: Instant,
 }
 
-/// A call under way, until it is dropped.
+/// Counts a request as in flight until it is dropped.
 #[derive(Debug)]
 pub(super) struct Call(Use);
 
@@ -92,12 +93,12 @@ impl Drop for Call {
     }
 }
 
-/// A call that waits for its request body, until it is dropped.
+/// Counts a request as waiting for its body until it is dropped.
 #[derive(Debug)]
 pub struct Upload(Use);
 
 impl Upload {
-    /// Records since when the body is behind its minimum rate.
+    /// Records since when the body has been behind its minimum rate.
     pub fn behind_since(&self, since: Instant) {
         let mut calls = self.0.0.calls.lock();
         calls.uploaded = calls.uploaded.max(since);
@@ -129,7 +130,8 @@ impl Use {
         Upload(self.clone())
     }
 
-    /// Since when the connection is idle or has only stalled uploads, if that is long enough to evict it.
+    /// Returns since when the connection has been idle or has had only stalled uploads, if that is long
+    /// enough to evict it.
     fn idle_since(&self, now: Instant, idle_for: Duration) -> Option<Instant> {
         let calls = self.0.calls.lock();
         let enough = if calls.ever && calls.uploads == 0 { idle_for } else { idle_for.min(SAYS_NOTHING) };
@@ -142,7 +144,7 @@ impl Use {
         self.0.reader.wake();
     }
 
-    /// Ready when the connection must end.
+    /// Returns `Ready` once the connection has been evicted.
     pub(super) fn poll_gives_way(&self, context: &mut Context<'_>) -> Poll<()> {
         self.0.reader.register(context.waker());
         if self.0.gives_way.load(Ordering::Acquire) { Poll::Ready(()) } else { Poll::Pending }
@@ -150,7 +152,7 @@ impl Use {
 }
 
 impl Places {
-    /// So many, for connections `of` somebody.
+    /// Creates a limiter for `max` connections. `clients` describes them in the log.
     pub fn new(of: &'static str, most: usize, idle_for: Duration) -> Places {
         let most = most.min(Semaphore::MAX_PERMITS);
         let free = Arc::new(Semaphore::new(most));
@@ -158,17 +160,17 @@ impl Places {
         Places(Arc::new(Shared { of, most, idle_for, free, taken, gave_way }))
     }
 
-    /// How many are taken.
+    /// Returns the number of permits in use.
     pub fn taken(&self) -> usize {
         self.0.taken.lock().uses.len()
     }
 
-    /// How many idle connections have had to give way.
+    /// Returns the number of idle connections that have been evicted.
     pub fn gave_way(&self) -> u64 {
         self.0.gave_way.load(Ordering::Relaxed)
     }
 
-    /// Waits until there is one.
+    /// Waits for a permit, evicting an idle connection if necessary.
     pub(super) async fn take(&self) -> Place {
         loop {
             if let Ok(free) = Arc::clone(&self.0.free).try_acquire_owned() {
@@ -191,7 +193,7 @@ impl Places {
         Place { number, using, places: self.clone(), _free: free }
     }
 
-    /// Lets the one go that has been idle for longest, if that is long enough.
+    /// Evicts the connection that has been idle longest, if it has been idle long enough.
     fn make_room(&self, now: Instant) {
         let mut taken = self.0.taken.lock();
         let idle_for = self.0.idle_for;
@@ -203,7 +205,7 @@ impl Places {
             tracing::warn!(
                 of = self.0.of,
                 most = self.0.most,
-                "all connections that may be open are; idle ones give way, others wait"
+                "connection limit reached; evicting idle connections while new ones wait"
             );
         }
         drop(taken);
@@ -235,12 +237,12 @@ mod tests {
         drop(first.using.begin());
         let gone = async || [gives_way(&busy).await, gives_way(&first).await, gives_way(&second).await];
         places.make_room(Instant::now() + IDLE / 2);
-        assert_eq!(gone().await, [false, false, false], "nobody has been idle for long enough");
+        assert_eq!(gone().await, [false, false, false], "no connection has been idle long enough");
         places.make_room(Instant::now() + IDLE);
         assert_eq!(gone().await, [false, false, true]);
-        assert!(places.take().now_or_never().is_none(), "its place is free only when it has gone");
+        assert!(places.take().now_or_never().is_none(), "the permit is free only after the connection closes");
         drop(second);
-        let next = places.take().now_or_never().expect("there is room");
+        let next = places.take().now_or_never().expect("a permit is free");
         assert_eq!((places.taken(), places.gave_way()), (3, 1));
         drop((busy, first, next));
         assert_eq!(places.taken(), 0);

@@ -8,7 +8,7 @@ use tonic::codegen::http::HeaderMap;
 /// One address, or a range in CIDR notation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// As IPv6; IPv4 addresses are mapped.
+    /// The address as IPv6. IPv4 addresses are mapped.
     address: u128,
     host_bits: u32,
 }
@@ -17,7 +17,7 @@ impl FromStr for Network {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Network, String> {
-        let invalid = || format!("has {text:?}; give addresses or ranges, such as 127.0.0.1 or 10.0.0.0/8");
+        let invalid = || format!("has {text:?}; expected IP addresses or CIDR ranges, such as 127.0.0.1 or 10.0.0.0/8");
         let (address, prefix) =
             text.split_once('/').map_or((text, None), |(left, right)| (left, Some(right)));
         let address: IpAddr = address.parse().map_err(|_| invalid())?;
@@ -40,8 +40,9 @@ fn bits(address: IpAddr) -> u128 {
     }
 }
 
-/// The last address in `X-Forwarded-For` that a trusted proxy appended, or `peer` if that is not a trusted proxy. Earlier
-/// entries come from the client, which can forge them. So can other forwarding headers, which most proxies pass on unchanged.
+/// Returns the last address in `X-Forwarded-For` that a trusted proxy appended, or `peer` if that is not a
+/// trusted proxy. Earlier entries are ignored, because the client can forge them. The same is true of other
+/// forwarding headers, which most proxies pass on unchanged.
 pub fn client_address(peer: IpAddr, headers: &HeaderMap, trusted: &[Network]) -> IpAddr {
     let lists = headers.get_all("x-forwarded-for").iter().rev();
     let mut hops = lists.flat_map(|list| list.as_bytes().rsplit(|byte| *byte == b','));
@@ -54,7 +55,7 @@ pub fn client_address(peer: IpAddr, headers: &HeaderMap, trusted: &[Network]) ->
     client
 }
 
-/// Some load balancers append the port too.
+/// Parses one entry of the header. Some load balancers append the port to the address.
 fn parse_hop(hop: &[u8]) -> Option<IpAddr> {
     let hop = std::str::from_utf8(hop).ok()?.trim();
     hop.parse().or_else(|_| hop.parse().map(|address: SocketAddr| address.ip())).ok()
