@@ -19,7 +19,7 @@ use axum::response::Response;
 use futures_util::{Stream, StreamExt as _};
 use tokio::time::{Instant, Sleep};
 
-/// The slowest upload that does not fall behind.
+/// The minimum upload rate.
 const BYTES_PER_SECOND_MIN: u32 = 1024;
 /// How much of an unread body is discarded before the connection is closed.
 const DRAIN_BYTES_MAX: usize = 64 << 20;
@@ -31,11 +31,11 @@ const DRAIN_BYTES_MAX: usize = 64 << 20;
 )]
 pub(crate) struct BodyTimeout(Duration);
 
-/// Runs a request whose body times out. While the handler waits for data, `on_wait` gets the time since which the body is
-/// behind; it is dropped when the body ends.
+/// Runs a request with a timeout on its body. While the handler waits for data, `on_wait` receives the time
+/// since which the body has been behind the minimum rate. The callback is dropped when the body ends.
 ///
 /// # Errors
-/// If the body timed out. The handler's own response is discarded then.
+/// Fails if the body timed out. The handler's own response is then discarded.
 pub(crate) async fn run_with_body_timeout(
     request: Request,
     next: Next,
@@ -65,10 +65,11 @@ pub(crate) async fn run_with_body_timeout(
 }
 
 struct TimedBody {
-    /// None once the body has ended, failed or timed out.
+    /// `None` once the body has ended, failed or timed out.
     chunks: Option<BodyDataStream>,
     timeout: Duration,
-    /// Each received byte moves this forward, but never past the present. None before the first read.
+    /// The time since which the body has been behind the minimum rate. Each received byte moves it forward,
+    /// but never past the present. `None` before the first read.
     behind_since: Option<Instant>,
     /// Created on the first wait, which most requests never reach.
     timer: Option<Pin<Box<Sleep>>>,
@@ -113,7 +114,8 @@ impl Stream for TimedBody {
     }
 }
 
-/// Closing an HTTP/1 connection with unread data resets it, and a client that is still sending would lose the response.
+/// Drains an unread body. Closing an HTTP/1 connection with unread data resets it, and a client that is still
+/// sending would lose the response.
 impl Drop for TimedBody {
     fn drop(&mut self) {
         let is_sending = self.is_http1 && (!self.awaits_continue || self.behind_since.is_some());

@@ -1,9 +1,11 @@
-//! Whether a browser sent a request, and on whose behalf. Pure: a head comes in, what it may do goes out.
+//! Protects against cross-site request forgery (CSRF): decides from the headers whether a browser sent a
+//! request, and for which origin. Pure.
 //!
-//! A page can set many headers but not these: `Origin`, which browsers send with everything but plain GETs, and
-//! `Sec-Fetch-Site`, which they send to loopback and over https. A GET over plain http to another host has neither, so it
-//! may only look: nobody can tell a visitor from an image in somebody's page. It is known as a browser's by its
-//! `Accept-Language`, which no page can take away.
+//! A web page cannot set `Origin`, which browsers send with everything except plain GETs, or
+//! `Sec-Fetch-Site`, which they send to loopback addresses and over HTTPS. A GET over plain HTTP to another
+//! host has neither, so a real visit cannot be distinguished from an image embedded in another site. Such a
+//! request is read-only. It is recognized as a browser request by `Accept-Language`, which a page cannot
+//! remove.
 
 use std::fmt;
 
@@ -16,21 +18,22 @@ const SITE: &str = "sec-fetch-site";
 const MODE: &str = "sec-fetch-mode";
 const DESTINATION: &str = "sec-fetch-dest";
 
-/// What a request may do.
+/// The access that a request has, based on its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rights {
-    /// Anything: it comes from a program, or from a page of this place.
+    /// The request comes from a client other than a browser, or from a same-origin page.
     Change,
-    /// What changes nothing: somebody else's page may have made a browser send it, and cannot read the answer.
+    /// The request must not change anything. Another site may have made the browser send it, but cannot read
+    /// the response.
     Look,
 }
 
-/// Why a browser's request is refused.
+/// The reason why a browser's request is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Refused {
-    /// It is for another place, or for this one by a name that nobody told it.
+    /// The `Host` header is not an allowed name for this server.
     Host { name: String, setting: &'static str },
-    /// It comes from a page of another origin, or from a place that the browser does not tell.
+    /// The request comes from a page of another origin, or the browser did not specify the origin.
     Foreign(String),
 }
 
@@ -38,9 +41,10 @@ impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Refused::Host { name, setting } => {
-                write!(f, "browsers do not reach this port as {name:?}; if they should, add it to {setting}")
+                write!(f, "host name {name:?} is not allowed for browser requests; to allow it, add it \
+                 to {setting}")
             }
-            Refused::Foreign(from) => write!(f, "web pages of other origins may not call this port ({from})"),
+            Refused::Foreign(from) => write!(f, "cross-origin browser requests are not allowed on this port ({from})"),
         }
     }
 }
@@ -63,9 +67,9 @@ pub(super) fn rights(
     match (text(ORIGIN.as_str()), text(SITE)) {
         (Some(origin), _) if is_own(origin, here, hosts) => Ok(Rights::Change),
         (Some(origin), _) => Err(Refused::Foreign(format!("Origin: {origin}"))),
-        // Typed, or from a bookmark: no page has to do with it.
+        // The request is same-origin, or the user typed the URL or used a bookmark.
         (None, Some("same-origin" | "none")) => Ok(Rights::Change),
-        // A link that somebody followed: the page that has it sees nothing of the answer.
+        // The user followed a link. The linking page cannot read the response.
         (None, Some(_))
             if looks && text(MODE) == Some("navigate") && text(DESTINATION) == Some("document") =>
         {
@@ -73,11 +77,12 @@ pub(super) fn rights(
         }
         (None, Some(site)) => Err(Refused::Foreign(format!("Sec-Fetch-Site: {site}"))),
         (None, None) if looks => Ok(Rights::Look),
-        (None, None) => Err(Refused::Foreign("there is no Origin".into())),
+        (None, None) => Err(Refused::Foreign("no Origin header".into())),
     }
 }
 
-/// Node's own `fetch` tells a mode and a language as browsers do, and no site, which they tell with every mode.
+/// Returns whether a browser sent the request. Node.js's `fetch` sends a mode and a language like a browser,
+/// but no `Sec-Fetch-Site`, which browsers always send together with a mode.
 fn is_browser(headers: &HeaderMap) -> bool {
     let has = |name: &str| headers.contains_key(name);
     has(ORIGIN.as_str()) || has(SITE) || (has(ACCEPT_LANGUAGE.as_str()) && !has(MODE))
@@ -87,7 +92,7 @@ fn is_own(origin: &str, here: Authority<'_>, hosts: &Hosts) -> bool {
     let (port, authority) = match origin.split_once("://") {
         Some(("http", authority)) => (80, authority),
         Some(("https", authority)) => (443, authority),
-        // `null` is a page in a sandbox, or a file.
+        // The origin `null` is a sandboxed page or a local file.
         Some(_) | None => return false,
     };
     let Some(from) = Authority::parse(authority) else { return false };

@@ -1,23 +1,26 @@
-//! The names by which a browser may call this place.
+//! The allowlist of host names for browser requests, which protects against DNS rebinding.
 //!
-//! A page whose name was pointed at this address after it was opened counts as the same origin for its browser; only the
-//! name gives it away. Nobody can do that with an address, nor with `localhost`.
+//! If a page's host name is pointed at this server after the page has loaded, the browser treats its requests
+//! as same-origin, and only the `Host` header reveals the attack. IP addresses and `localhost` cannot be
+//! rebound.
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-/// The names that are known beside addresses and `localhost`.
+/// The host names that are allowed in addition to IP addresses and `localhost`.
 #[derive(Clone, Debug)]
 pub(crate) struct Hosts {
-    /// What the place is called anyway.
+    /// The server's own names.
     own: BTreeSet<String>,
-    /// What its operator told; pages of these names may call it by another one, as behind a proxy.
+    /// The names that the operator configured. Pages from these hosts may also reach the server under another
+    /// name, as happens behind a proxy.
     told: BTreeSet<String>,
     setting: &'static str,
 }
 
 impl Hosts {
-    /// Names, each with or without a port; `setting` is where more of them are told.
+    /// Creates the allowlist. Each name may include a port. `setting` is the setting that adds names, for
+    /// error messages.
     pub(crate) fn new<'a>(
         own: impl IntoIterator<Item = &'a str>,
         told: impl IntoIterator<Item = &'a str>,
@@ -51,10 +54,10 @@ fn is_address(host: &str) -> bool {
     host.parse::<Ipv4Addr>().is_ok() || six.is_some_and(|six| six.parse::<Ipv6Addr>().is_ok())
 }
 
-/// `host:port` as it stands in a request.
+/// The `host:port` of a request or an origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Authority<'a> {
-    /// An IPv6 address has its brackets.
+    /// The host. An IPv6 address includes its brackets.
     pub(super) host: &'a str,
     pub(super) port: Option<u16>,
 }
@@ -70,7 +73,7 @@ impl Authority<'_> {
             "" | ":" => None,
             _ => Some(rest.strip_prefix(':')?.parse().ok()?),
         };
-        // A name may end in the root's dot.
+        // A fully qualified name may end with a dot.
         let host = host.strip_suffix('.').unwrap_or(host);
         (!host.is_empty()).then_some(Authority { host, port })
     }

@@ -1,9 +1,10 @@
-//! In front of each HTTP listener: what a browser may do there, and how long a body may take.
+//! Middleware for every HTTP listener: protection against cross-origin browser requests, and request body
+//! timeouts.
 //!
-//! Nobody is asked who he is, so whoever reaches a port may use it; but a web page reaches the ports of everybody who opens
-//! it. So what a browser sends must be for a name of this place and from a page of this place, whatever it asks for: gRPC,
-//! commands, metrics. What comes from no browser passes as it is. This is also where it will be found out who calls. Not
-//! here: what is served, and how many connections there may be.
+//! Without authentication, any client that reaches a port may use it, and a web page can reach all ports that
+//! its visitor can. A browser request must therefore use an allowed host name and come from an allowed
+//! origin, whether it is for gRPC, commands or metrics. Requests from other clients pass unchanged. Routing
+//! and connection limits are handled elsewhere.
 
 mod body;
 mod browser;
@@ -21,8 +22,8 @@ pub(crate) use body::run_with_body_timeout;
 pub(crate) use browser::Rights;
 pub(crate) use hosts::Hosts;
 
-/// Everything that `router` has by now, its fallback too, behind the guard. Handlers get the caller's [`Rights`] as an
-/// extension.
+/// Puts all current routes of `router`, including its fallback, behind the origin check. Handlers receive the
+/// request's [`OriginAccess`] as an extension.
 pub(crate) fn guarded(router: Router, hosts: Hosts) -> Router {
     router.layer(from_fn_with_state(Arc::new(hosts), guard))
 }
@@ -34,13 +35,14 @@ async fn guard(State(hosts): State<Arc<Hosts>>, mut request: Request, next: Next
             next.run(request).await
         }
         Err(refused) => {
-            tracing::debug!(path = request.uri().path(), %refused, "a browser's request is refused");
+            tracing::debug!(path = request.uri().path(), %refused, "rejected a browser request");
             forbidden(&refused.to_string())
         }
     }
 }
 
-/// Whether a proxy passed the request on. Its connection then shows the proxy's address, so it is never trusted as local.
+/// Returns whether a proxy forwarded the request. Its connection then has the proxy's address, so it is never
+/// trusted as local.
 pub(crate) fn is_forwarded(headers: &HeaderMap) -> bool {
     headers.keys().any(|name| {
         ["forwarded", "via", "x-real-ip"].contains(&name.as_str())
@@ -49,24 +51,25 @@ pub(crate) fn is_forwarded(headers: &HeaderMap) -> bool {
 }
 
 fn forbidden(why: &str) -> Response {
-    (StatusCode::FORBIDDEN, format!("refused: {why}\n")).into_response()
+    (StatusCode::FORBIDDEN, format!("rejected: {why}\n")).into_response()
 }
 
-/// The answer to who may look and wanted to change something.
+/// The response to a read-only request that tried to change something.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OnlyLook;
 
 impl IntoResponse for OnlyLook {
     fn into_response(self) -> Response {
-        forbidden("any web page can make a browser send this GET; use POST, or curl")
+        forbidden("this GET request changes state, and any web page could have made the browser send it; \
+         use POST or curl")
     }
 }
 
 impl Rights {
-    /// Called first by a handler that changes something although it was asked by GET.
+    /// Checks for write access. A GET handler that changes state must call this first.
     ///
     /// # Errors
-    /// The answer to who may not.
+    /// Returns the rejection response if the request is read-only.
     pub(crate) fn to_change(self) -> Result<(), OnlyLook> {
         match self {
             Rights::Change => Ok(()),

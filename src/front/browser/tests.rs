@@ -1,4 +1,4 @@
-//! Heads as Chromium 156 and others sent them.
+//! Tests the origin check with headers captured from Chromium 156 and other clients.
 
 use axum::http::{HeaderName, HeaderValue};
 
@@ -6,7 +6,7 @@ use super::*;
 
 const OTHERS_PAGE: &str = "user-agent: Mozilla/5.0 (X11; Linux x86_64)\naccept-language: en-US,en;q=0.9\n";
 
-/// What a request of this method with this head may do, at a place that is called n1 and jobs.example.org.
+/// Checks a request against a server whose names are n1 and jobs.example.org.
 fn judge(method: &str, head: &str) -> Result<Rights, Refused> {
     let hosts = Hosts::new(["n1:5870"], ["jobs.example.org"], "listen.hosts");
     let line = |line: &str| {
@@ -76,7 +76,7 @@ fn a_page_of_this_place_and_what_a_person_types_may_do_anything() {
         ("POST", "host: 192.0.2.2:5870\norigin: http://192.0.2.2:5870"),
         ("POST", "host: n1\norigin: http://n1:80"),
         ("POST", "host: jobs.example.org\norigin: https://jobs.example.org\nsec-fetch-site: same-origin"),
-        // A proxy that writes its own target into Host.
+        // A proxy that rewrites `Host` to its upstream address.
         ("POST", "host: 127.0.0.1:5870\norigin: https://jobs.example.org\nsec-fetch-site: same-origin"),
     ] {
         assert_eq!(browser(method, head), Ok(Rights::Change), "{method} {head}");
@@ -87,7 +87,7 @@ fn a_page_of_this_place_and_what_a_person_types_may_do_anything() {
 fn who_may_have_been_led_here_may_look() {
     let link = "sec-fetch-site: cross-site\nsec-fetch-mode: navigate\nsec-fetch-dest: document";
     assert_eq!(browser("GET", &format!("host: 127.0.0.1:5870\n{link}")), Ok(Rights::Look));
-    // Over plain http a visit and somebody's image look alike.
+    // Over plain HTTP, a visit is indistinguishable from an image embedded in another site.
     assert_eq!(browser("GET", "host: 192.0.2.2:5870\nupgrade-insecure-requests: 1"), Ok(Rights::Look));
 }
 
