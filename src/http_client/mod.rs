@@ -1,9 +1,11 @@
-//! How this process calls services over HTTP: what the http runner and the webhooks of alarms have in common.
+//! The outgoing HTTP client, shared by the HTTP runner, alarm webhooks and the trace exporter.
 //!
-//! Each call has a connection of its own. One that is kept is now and then closed by the service while the next call is
-//! being written to it, and then nobody can say whether that call was done. The price is a connect for each call, over https
-//! with a handshake that is a resumed one but for the first. A redirect is an answer like any other: whoever follows it turns a POST
-//! into a GET without a body, and takes a login page for a success.
+//! Each request uses its own connection. A server may close a pooled connection while the next request is
+//! being written to it, which leaves the outcome of that request unknown. The cost is one connect per
+//! request, plus a TLS handshake that is resumed after the first.
+//!
+//! Redirects are not followed. Following one would turn a POST into a GET without a body, and could mistake a
+//! login page for a success.
 
 #[cfg(test)]
 pub(crate) mod testing;
@@ -20,27 +22,28 @@ use rustls::{ClientConfig, RootCertStore};
 pub(crate) use crate::tls::Trust;
 use crate::tls::{provider, roots};
 
-/// Whether a call may go through a proxy.
+/// Whether a request may go through a proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Proxies {
     Never,
-    /// As `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy` say, but never to this machine.
+    /// Follows `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`, except for requests to the local
+    /// host.
     Environment,
 }
 
-/// A client for calls to `url`.
+/// Returns a client builder for requests to `url`.
 ///
 /// # Errors
-/// If the certificates cannot be read, or there are none to trust.
+/// Fails if the root certificates cannot be read or there are none.
 pub(crate) fn client(url: &Url, trust: &Trust, proxies: Proxies) -> anyhow::Result<ClientBuilder> {
-    // Without https nothing is encrypted, and a system that trusts nobody shall do as well.
+    // Plain HTTP needs no root certificates, and must also work on a system that has none.
     let roots = if url.scheme() == "https" { roots(trust)? } else { RootCertStore::empty() };
     let tls = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_no_client_auth();
-    // Told to close, the service does it first: else this side's ports would wait out TCP's minute, and run out at some
-    // hundred calls a second.
+    // `Connection: close` makes the server close first. Otherwise the local ports would stay in TIME_WAIT for
+    // a minute and run out at a few hundred requests per second.
     let headers = HeaderMap::from_iter([(CONNECTION, HeaderValue::from_static("close"))]);
     let client = ClientBuilder::new()
         .tls_backend_preconfigured(tls)

@@ -1,4 +1,5 @@
-//! An https service on loopback that answers one call; its certificates are in `testdata`, valid until 2120.
+//! An HTTPS test server on loopback that serves one request. Its certificates are in `testdata` and are valid
+//! until 2120.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
@@ -11,7 +12,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
-/// What signed the service's certificate.
+/// Returns the file of the CA that signed the server's certificate.
 pub(crate) fn ca_file() -> PathBuf {
     testdata("ca.pem")
 }
@@ -20,21 +21,22 @@ pub(crate) fn testdata(name: &str) -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "src/http_client/testdata", name].iter().collect()
 }
 
-/// Answers one call with 200 and `ok`; the thread returns whether one came through the handshake.
+/// Serves one request with status 200 and the body `ok`. The thread returns whether a request arrived after
+/// the handshake.
 pub(crate) fn https_service() -> (SocketAddr, JoinHandle<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("it is bound");
-    let certificate = CertificateDer::from_pem_file(testdata("localhost.pem")).expect("it is there");
-    let key = PrivateKeyDer::from_pem_file(testdata("localhost.key.pem")).expect("it is there");
+    let address = listener.local_addr().expect("the listener is bound");
+    let certificate = CertificateDer::from_pem_file(testdata("localhost.pem")).expect("the test certificate exists");
+    let key = PrivateKeyDer::from_pem_file(testdata("localhost.key.pem")).expect("the test key exists");
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
-        .expect("ring has them")
+        .expect("ring supports the default versions")
         .with_no_client_auth()
         .with_single_cert(vec![certificate], key)
-        .expect("they belong together");
+        .expect("the key matches the certificate");
     let served = std::thread::spawn(move || {
-        let (socket, _) = listener.accept().expect("somebody calls");
-        let session = ServerConnection::new(Arc::new(config)).expect("the configuration is right");
+        let (socket, _) = listener.accept().expect("a client connects");
+        let session = ServerConnection::new(Arc::new(config)).expect("the configuration is valid");
         let mut stream = StreamOwned::new(session, socket);
         let (mut asked, mut buffer) = (Vec::new(), [0; 4096]);
         while !asked.windows(4).any(|end| end == b"\r\n\r\n") {

@@ -1,4 +1,4 @@
-//! What the one client of runners and webhooks does with services that behave as they like.
+//! Tests the connection handling and certificate verification of the outgoing HTTP client.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -22,7 +22,7 @@ fn this_machine_is_told_by_its_names_and_addresses() {
     }
 }
 
-/// Two calls to a service that keeps connections open come over two of them, and each says that it is the last.
+/// Two requests to a server that supports keep-alive use two connections, and each sends `Connection: close`.
 #[tokio::test]
 async fn each_call_has_a_connection_of_its_own() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -46,7 +46,7 @@ async fn each_call_has_a_connection_of_its_own() {
 
 #[tokio::test]
 async fn an_https_service_is_called_if_its_certificate_is_trusted() {
-    // Who signed the certificate is trusted, the certificate itself is not: it is of no authority.
+    // Trusting the CA works. Trusting the server's own certificate does not, because it is not a CA.
     for (file, taken) in [(ca_file(), true), (testdata("localhost.pem"), false)] {
         let trust = Trust::File(file);
         let (address, served) = https_service();
@@ -64,6 +64,6 @@ fn a_file_without_certificates_is_named() {
         format!("{:#}", client(&url("https://localhost/"), &trust, Proxies::Never).unwrap_err())
     };
     let none = of("localhost.key.pem");
-    assert!(none.contains("localhost.key.pem: it holds no certificate in PEM"), "{none}");
+    assert!(none.contains("localhost.key.pem: the file contains no PEM certificate"), "{none}");
     assert!(of("missing.pem").contains("missing.pem: "), "{}", of("missing.pem"));
 }
