@@ -1,18 +1,20 @@
-//! What the control groups of a process leave it of its machine: a container's share, or a service's.
+//! Reads the memory and CPU limits that control groups (cgroups) impose on this process, as in a container or
+//! a service.
 //!
-//! A limit may stand at the group of the process or at any above it, and the tightest counts. Both versions are read. A
-//! container that is told its group's path on the host does not find it: then its own group is where the tree is mounted.
+//! A limit can be set on the process's own cgroup or on any ancestor, and the tightest one applies. Both
+//! cgroup v1 and v2 are supported. A container may see its cgroup's path on the host, which does not exist
+//! inside it; its own cgroup is then the root of the mount.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Where systems and containers mount them.
+/// The standard mount point on hosts and in containers.
 const MOUNTED: &str = "/sys/fs/cgroup";
-/// Version 1 says "no limit" by a number near the end.
+/// cgroup v1 represents "no limit" as a number close to the maximum.
 const NO_LIMIT: u64 = 1 << 60;
 
-/// The parts that have a limit.
+/// The resources that are limited. `None` means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Share {
     pub(super) memory: Option<Memory>,
@@ -22,21 +24,21 @@ pub(super) struct Share {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Memory {
     pub(super) limit: u64,
-    /// What of it may still be taken; files that are only cached make room.
+    /// The bytes still available under the limit, including reclaimable page cache.
     pub(super) available: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Processors {
-    /// 1.5 is one and a half.
+    /// The CPU quota in cores, which may be fractional.
     pub(super) count: f64,
-    /// Processor time that all processes of the group have used.
+    /// The CPU time that all processes of the cgroup have used.
     pub(super) used: Duration,
-    /// Threads of the group that run or wait for a processor.
+    /// The cgroup's threads that are running or waiting for a CPU.
     pub(super) runnable: u64,
 }
 
-/// Of this process.
+/// Returns the limits of this process.
 pub(super) fn share() -> Share {
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     Tree { mounted: Path::new(MOUNTED), groups: &groups }.share()
@@ -44,11 +46,11 @@ pub(super) fn share() -> Share {
 
 struct Tree<'a> {
     mounted: &'a Path,
-    /// What /proc/self/cgroup says.
+    /// The content of /proc/self/cgroup.
     groups: &'a str,
 }
 
-/// The group of a process, and those above.
+/// The cgroup of a process, followed by its ancestors.
 struct Groups {
     all: Vec<PathBuf>,
     version: Version,
@@ -65,7 +67,8 @@ impl Tree<'_> {
         Share { memory: self.memory(), processors: self.processors() }
     }
 
-    /// Those that `controller` looks after: a tree of its own in version 1, the only one in version 2.
+    /// Returns the cgroups for `controller`. In v1 each controller has its own hierarchy, while v2 has a
+    /// single one.
     fn groups(&self, controller: &str) -> Groups {
         let lines = || self.groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
         let old = lines().find(|(controllers, _)| controllers.split(',').any(|it| it == controller));
@@ -95,7 +98,8 @@ impl Tree<'_> {
             let used = number(group, usage).unwrap_or(0).saturating_sub(cached);
             Some(Memory { limit, available: limit.saturating_sub(used) })
         });
-        // Each by itself: the least may be left in a large group that others have filled.
+        // Take each minimum separately, because the least memory may be available in a large cgroup that
+        // other processes have filled.
         limits.reduce(|one, other| Memory {
             limit: one.limit.min(other.limit),
             available: one.available.min(other.available),
@@ -118,7 +122,7 @@ impl Tree<'_> {
     }
 }
 
-/// How many processors a group may use, if that is limited.
+/// Returns a cgroup's CPU quota in cores, if it has one.
 fn quota(group: &Path, version: Version) -> Option<f64> {
     let (quota, period) = match version {
         Version::One => (number(group, "cpu.cfs_quota_us")?, number(group, "cpu.cfs_period_us")?),
@@ -131,7 +135,7 @@ fn quota(group: &Path, version: Version) -> Option<f64> {
     (quota > 0 && period > 0).then(|| quota as f64 / period as f64)
 }
 
-/// None for `max` and -1, too.
+/// Reads a file that holds one number. Returns `None` if it is missing or holds `max` or -1.
 fn number(group: &Path, file: &str) -> Option<u64> {
     fs::read_to_string(group.join(file)).ok()?.trim().parse().ok()
 }
@@ -142,14 +146,15 @@ fn field(group: &Path, file: &str, name: &str) -> Option<u64> {
     fields.find(|(is, _)| *is == name)?.1.parse().ok()
 }
 
-/// The kernel averages the load of whole machines only, so a group's is counted, without the thread that counts.
+/// Counts the cgroup's runnable threads, excluding the calling one. The kernel provides a load average only
+/// for the whole host.
 fn runnable(group: &Path) -> u64 {
     let processes = fs::read_to_string(group.join("cgroup.procs")).unwrap_or_default();
     let threads =
         processes.lines().filter_map(|pid| fs::read_dir(format!("/proc/{pid}/task")).ok()).flatten();
     let runs = threads.flatten().filter(|thread| {
         let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
-        // The name before it may hold anything.
+        // Search from the end, because the thread name before the state can contain any characters.
         stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('R'))
     });
     (runs.count() as u64).saturating_sub(1)
@@ -161,7 +166,7 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// What a process sees whose tree has these files.
+    /// Returns the limits for a cgroup hierarchy with these files.
     fn share(groups: &str, files: &[(&str, &str)]) -> Share {
         let mounted = tempfile::tempdir().unwrap();
         for (path, text) in files {
@@ -213,7 +218,7 @@ mod tests {
             ("cpu/cpu.cfs_period_us", "100000"),
             ("cpuacct/cpuacct.usage", "3000000000"),
         ];
-        // The path of its host, where the container sees only its own group.
+        // The CPU cgroup has its path on the host, while the container sees only its own cgroup.
         let share = share("5:memory:/service\n4:cpu,cpuacct:/docker/3f2a\n0::/\n", &files);
         assert_eq!(share.memory, Some(Memory { limit: 100 * MIB, available: 50 * MIB }));
         let processors = share.processors.unwrap();
@@ -233,6 +238,6 @@ mod tests {
         fs::write(group.path().join("cgroup.procs"), format!("{}\n", std::process::id())).unwrap();
         let _others = runnable(group.path());
         fs::write(group.path().join("cgroup.procs"), "4194999\n").unwrap();
-        assert_eq!(runnable(group.path()), 0, "a process that is gone");
+        assert_eq!(runnable(group.path()), 0, "a process that has exited is not counted");
     }
 }

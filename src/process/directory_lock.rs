@@ -1,4 +1,4 @@
-//! A directory that one process uses at a time.
+//! An exclusive file lock that prevents two processes from using the same directory.
 
 use std::fs::File;
 use std::io;
@@ -13,10 +13,10 @@ use rustix::io::Errno;
 pub struct DirectoryLock(File);
 
 impl DirectoryLock {
-    /// Locks the file at `path`, made if it is missing; `None` if somebody else holds it.
+    /// Locks the file at `path`, creating it if necessary. Returns `None` if the lock is already held.
     ///
     /// # Errors
-    /// If the file cannot be made or the file system knows no locks.
+    /// Fails if the file cannot be created or the file system does not support locks.
     pub fn take(path: &Path) -> io::Result<Option<DirectoryLock>> {
         let file = File::options().create(true).truncate(false).write(true).mode(0o600).open(path)?;
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
@@ -28,7 +28,8 @@ impl DirectoryLock {
 }
 
 impl Drop for DirectoryLock {
-    /// To close the file is not enough: a child that is being started has it too, until it becomes its own program.
+    /// Unlocks explicitly. Closing the file is not enough, because a forked child shares the descriptor until
+    /// it calls `exec`.
     fn drop(&mut self) {
         let _ = flock(&self.0, FlockOperation::Unlock);
     }
@@ -42,7 +43,7 @@ mod tests {
     fn one_holds_it_at_a_time() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("lock");
-        let first = DirectoryLock::take(&path).unwrap().expect("nobody has it");
+        let first = DirectoryLock::take(&path).unwrap().expect("the lock is free");
         assert!(DirectoryLock::take(&path).unwrap().is_none());
         drop(first);
         assert!(DirectoryLock::take(&path).unwrap().is_some());
@@ -53,7 +54,7 @@ mod tests {
     fn a_child_that_is_being_started_does_not_hold_it() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("lock");
-        let lock = DirectoryLock::take(&path).unwrap().expect("nobody has it");
+        let lock = DirectoryLock::take(&path).unwrap().expect("the lock is free");
         let _childs = lock.0.try_clone().unwrap();
         drop(lock);
         assert!(DirectoryLock::take(&path).unwrap().is_some());

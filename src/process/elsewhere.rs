@@ -1,4 +1,4 @@
-//! A system that is asked nothing: all that it could tell is 0.
+//! The fallback for systems other than Linux, which reports all values as 0.
 
 use super::Reading;
 

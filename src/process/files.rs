@@ -1,33 +1,35 @@
-//! How a JobTracker shares out the file descriptors that its process may have.
+//! Divides a JobTracker's file descriptor limit between its databases, peers and clients.
 //!
-//! A database that cannot open a file ends the node, and one that cannot reach the others loses its part in the cluster. So
-//! both keep a share that no client can take, however few descriptors there are.
+//! A database that cannot open a file stops the node, and a node that cannot reach its peers drops out of the
+//! cluster. Both therefore get a reserved share that clients cannot use, however low the limit is.
 
 use rustix::process::{Resource, getrlimit};
 
-/// The most of each.
+/// The maximum number of file descriptors for each purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileShares {
-    /// Files of the log's database.
+    /// Open files of the log database.
     pub log: u64,
-    /// Files of each generation of the state's database; there are two while a snapshot arrives, and it is looked into.
+    /// Open files of each generation of the state database. Up to three are open while a snapshot is received
+    /// and inspected.
     pub state: u64,
-    /// Connections that other JobTrackers have made to this one.
+    /// Connections from other JobTrackers.
     pub peers: u64,
-    /// Connections of clients and TaskTrackers.
+    /// Connections from clients and TaskTrackers.
     pub clients: u64,
 }
 
-/// Listeners, locks, pipes, connections to others, files that are being copied.
+/// The reserve for listeners, locks, pipes, outgoing connections and files that are being copied.
 const SUNDRY: u64 = 64;
 
 impl FileShares {
-    /// With the limit of this process as it is now.
+    /// Returns the shares for this process's current limit.
     pub fn now() -> FileShares {
         FileShares::of(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX))
     }
 
-    /// Of so many: with few, databases work with fewer open files, which costs them time and nothing else.
+    /// Returns the shares for the given limit. With a low limit, the databases keep fewer files open, which
+    /// only makes them slower.
     pub fn of(most: u64) -> FileShares {
         let part = |divisor: u64, enough: u64| (most / divisor).min(enough);
         let (log, state, peers) = (part(16, 256), part(8, 512), part(16, 256));

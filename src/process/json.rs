@@ -1,11 +1,11 @@
-//! A process as JSON: what LTS called JVM info.
+//! Formats process information as JSON, the equivalent of LTS's JVM info.
 
 use serde_json::{Value, json};
 
 use super::ProcessInfo;
 
 impl ProcessInfo {
-    /// As the HTTP commands tell it; spans in milliseconds.
+    /// Returns the JSON that the HTTP commands respond with. Durations are in milliseconds.
     pub fn to_json(&self) -> Value {
         let ms = |span: std::time::Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         json!({

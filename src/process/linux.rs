@@ -1,4 +1,5 @@
-//! Linux tells in /proc. In a control group with limits those are the machine: what else runs there is no matter here.
+//! Reads process and host statistics from /proc. If the process's cgroup has limits, they replace the host's
+//! values, because other workloads on the host are irrelevant then.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use procfs::{Current as _, CurrentSI as _, KernelStats, LoadAverage, Meminfo, Up
 use super::Reading;
 use super::cgroup::{self, Share};
 
-/// What cannot be read stays 0: a container may hide some of it.
+/// Takes a reading. Values that cannot be read stay 0; a container may hide some of them.
 pub(super) fn read() -> Reading {
     let mut reading = Reading::default();
     if let Ok(myself) = Process::myself() {

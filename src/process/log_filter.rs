@@ -1,6 +1,8 @@
-//! Which events this process logs. That can change while it runs, for a while: then it is again what was configured.
+//! The log filter of this process. It can be overridden temporarily at run time, after which the configured
+//! filter is restored.
 //!
-//! A process has one log, so this is one for all that run in it. Where the log goes and how it looks is `cli::logging`.
+//! A process has one log, so all nodes in it share the filter. `cli::logging` sets the log's destination and
+//! format.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -9,34 +11,34 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing_subscriber::EnvFilter;
 
-/// The largest filter that is taken while the process runs.
+/// The maximum length of a filter that is set at run time.
 const BYTES_MAX: usize = 1_000;
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
 static OF_THIS_PROCESS: OnceLock<Arc<LogFilter>> = OnceLock::new();
 
-/// The filter of a log.
+/// A log filter that can be overridden at run time.
 pub struct LogFilter {
     configured: String,
-    /// False if nothing logs any more.
+    /// Installs a filter. Returns false if the subscriber no longer exists.
     reload: Box<dyn Fn(EnvFilter) -> bool + Send + Sync>,
     changed: Mutex<Changed>,
 }
 
 #[derive(Debug, Default)]
 struct Changed {
-    /// Counts the changes, so that the end of one does not end the next.
+    /// Numbers the overrides, so that the expiry of one does not end a later one.
     number: u64,
     to: Option<(String, Instant)>,
 }
 
-/// What a log has now.
+/// The current state of the log filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogFilterNow {
     pub filter: String,
-    /// What it has unless somebody changes it.
+    /// The filter that applies without an override.
     pub configured: String,
-    /// How long `filter` stays; none where it is what was configured.
+    /// The time until the override expires, or `None` if there is no override.
     pub stays: Option<Duration>,
 }
 
@@ -47,7 +49,8 @@ impl std::fmt::Debug for LogFilter {
 }
 
 impl LogFilter {
-    /// `reload` puts another filter into place; it returns false if nothing logs any more.
+    /// Creates the filter. `reload` installs another filter, and returns false if the subscriber no longer
+    /// exists.
     pub fn new(
         configured: String,
         reload: impl Fn(EnvFilter) -> bool + Send + Sync + 'static,
@@ -55,20 +58,21 @@ impl LogFilter {
         Arc::new(LogFilter { configured, reload: Box::new(reload), changed: Mutex::default() })
     }
 
-    /// Makes it the one of this process; the first stays.
+    /// Registers this as the filter of the process. Only the first call has an effect.
     pub fn keep(self: Arc<LogFilter>) {
         let _there_is_one = OF_THIS_PROCESS.set(self);
     }
 
-    /// None where this program does not look after its log, as in a program that uses the library.
+    /// Returns the registered filter, or `None` if Raftsman does not manage the log, as when it is used as a
+    /// library.
     pub fn of_this_process() -> Option<Arc<LogFilter>> {
         OF_THIS_PROCESS.get().cloned()
     }
 
-    /// Whether `filter` would be taken; an empty one stands for what was configured.
+    /// Validates `filter`. An empty string is valid and means the configured filter.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns the reason why the filter is invalid.
     pub fn check(filter: &str) -> Result<(), String> {
         if filter.is_empty() { Ok(()) } else { read(filter).map(drop) }
     }
@@ -83,15 +87,15 @@ impl LogFilter {
         }
     }
 
-    /// Logs what `filter` says for so long.
+    /// Overrides the filter for the given duration.
     ///
     /// # Errors
-    /// What is wrong with the filter.
+    /// Fails if the filter is invalid or logging is not active.
     pub fn change(self: &Arc<LogFilter>, filter: &str, stays: Duration) -> Result<(), String> {
         let read = read(filter)?;
         let mut changed = self.changed.lock();
         if !(self.reload)(read) {
-            return Err("nothing is logged here".into());
+            return Err("logging is not active in this process".into());
         }
         changed.number += 1;
         let (number, until) = (changed.number, Instant::now() + stays);
@@ -105,12 +109,12 @@ impl LogFilter {
         Ok(())
     }
 
-    /// Logs again what was configured.
+    /// Restores the configured filter.
     pub fn restore(&self) {
         self.end(None);
     }
 
-    /// Only this change, or whichever there is.
+    /// Ends the override with this number, or any override if `number` is `None`.
     fn end(&self, number: Option<u64>) {
         let mut changed = self.changed.lock();
         if changed.to.is_none() || number.is_some_and(|number| number != changed.number) {
@@ -119,14 +123,15 @@ impl LogFilter {
         changed.to = None;
         (self.reload)(EnvFilter::new(&self.configured));
         drop(changed);
-        tracing::info!(filter = self.configured, "the log is again as it was configured");
+        tracing::info!(filter = self.configured, "restored the configured log filter");
     }
 }
 
-/// A filter from outside. `dbug` is one too: all of a module of that name, and nothing else; so a word alone must be a level.
+/// Parses a filter from a user. A bare word must be a level, because `EnvFilter` would take a typo such as
+/// `dbug` for a module name and disable all other logging.
 fn read(filter: &str) -> Result<EnvFilter, String> {
     let wrong =
-        |why: &str| Err(format!("{filter:?} {why}; give one such as debug or info,raftsman::raft=debug"));
+        |why: &str| Err(format!("{filter:?} {why}; expected a filter such as debug or info,raftsman::raft=debug"));
     if filter.len() > BYTES_MAX {
         return Err(format!("is longer than {BYTES_MAX} bytes"));
     }
@@ -139,14 +144,14 @@ fn read(filter: &str) -> Result<EnvFilter, String> {
     EnvFilter::builder()
         .with_regex(false)
         .parse(filter)
-        .or_else(|error| wrong(&format!("cannot be read: {error}")))
+        .or_else(|error| wrong(&format!("is invalid: {error}")))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A log that only remembers its filters.
+    /// Returns a filter that only records the filters that are installed.
     fn log() -> (Arc<LogFilter>, Arc<Mutex<Vec<String>>>) {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let told = Arc::clone(&seen);
@@ -157,7 +162,7 @@ mod tests {
         (LogFilter::new("info".into(), reload), seen)
     }
 
-    /// That the time really ends it is tried on the binary, in tests/logs.rs.
+    /// tests/logs.rs checks the actual expiry against the binary.
     #[tokio::test]
     async fn the_end_of_a_change_does_not_end_a_later_one() {
         let (log, seen) = log();

@@ -1,11 +1,12 @@
-//! What this process uses of its machine, and how its machine fares: LTS's JVM info, of a process without a JVM. In a container,
-//! or in a service with limits, the machine is what those leave it.
+//! Measures the resource usage of this process and its host, the equivalent of LTS's JVM info. In a container
+//! or a service with limits, those limits replace the host's values.
 //!
-//! JobTracker and TaskTracker look through the same [`Probe`]. It reads what the kernel keeps anyway, some files in /proc,
-//! so a look takes well under a millisecond and nothing is gathered in between. What the system does not tell is 0. Not
-//! here: what a JobTracker knows of its databases and of Raft. [`runtime`] is the threads on which a process runs,
-//! [`FileShares`] who may have how many files open, [`DirectoryLock`] what keeps a second process out of its files,
-//! `LogFilter` what it logs.
+//! JobTrackers and TaskTrackers use the same [`Probe`]. It reads a few files in /proc, so a sample takes well
+//! under a millisecond and needs no background work. Values that the system does not provide are 0.
+//!
+//! This module also has [`runtime`], which creates the async runtime, [`FileShares`], which divides the file
+//! descriptor limit, [`DirectoryLock`], which keeps a second process out of a directory, and `LogFilter`,
+//! which controls logging.
 
 #[cfg(target_os = "linux")]
 mod cgroup;
@@ -38,51 +39,52 @@ pub use runtime::runtime;
 
 use crate::domain::{Clock, Timestamp};
 
-/// A process as it is now.
+/// A sample of a process's resource usage.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProcessInfo {
-    /// When it was looked at.
+    /// When the sample was taken.
     pub at: Timestamp,
     pub pid: u32,
-    /// Of this package.
+    /// The Raftsman version.
     pub version: &'static str,
-    /// The machine's name.
+    /// The host name.
     pub host: String,
-    /// How long the process looks at itself, which is nearly as long as it runs.
+    /// The time since the probe was created, which is close to the uptime of the process.
     pub uptime: Duration,
-    /// In memory now.
+    /// The resident memory.
     pub memory_bytes: u64,
-    /// The most that was ever in memory.
+    /// The peak resident memory.
     pub memory_peak_bytes: u64,
-    /// Processor time used since it began.
+    /// The CPU time used since the process started.
     pub cpu: Duration,
-    /// Processors in use since the last look: 1.5 is one and a half.
+    /// The average number of CPU cores in use since the previous sample.
     pub cpu_cores: f64,
     pub threads: u64,
-    /// Tasks of the runtime that are not over.
+    /// The number of live tasks in the async runtime.
     pub tasks: u64,
-    /// File descriptors, sockets among them.
+    /// The number of open file descriptors, including sockets.
     pub open_files: u64,
-    /// The most file descriptors that it may have.
+    /// The limit on open file descriptors.
     pub open_files_max: u64,
     pub machine: MachineInfo,
 }
 
-/// The machine that a process runs on, or the limits of its control group.
+/// The resources of the host, or the limits of the process's cgroup.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct MachineInfo {
+    /// The number of CPU cores that the process can use.
     pub processors: u32,
-    /// How busy its processors were since the last look: 1 is all of them, all the time.
+    /// The CPU utilization since the previous sample, from 0 to 1.
     pub cpu_busy: f64,
     pub memory_bytes: u64,
-    /// What new work may still take without swapping.
+    /// The memory that is available for new work without swapping.
     pub memory_available_bytes: u64,
-    /// Runnable tasks, averaged over 1, 5 and 15 minutes.
+    /// The load average over 1, 5 and 15 minutes.
     pub load: [f64; 3],
 }
 
 impl MachineInfo {
-    /// The part of the machine's memory that is taken, 0 to 1; 0 where the system does not tell.
+    /// Returns the fraction of memory in use, from 0 to 1, or 0 if the system does not report it.
     pub fn memory_used(&self) -> f64 {
         if self.memory_bytes == 0 {
             return 0.0;
@@ -91,7 +93,7 @@ impl MachineInfo {
     }
 }
 
-/// What the system tells at one moment.
+/// The raw values from the operating system at one point in time.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reading {
     memory_bytes: u64,
@@ -100,16 +102,16 @@ struct Reading {
     threads: u64,
     open_files: u64,
     open_files_max: u64,
-    /// Of all processors: busy, and in all.
+    /// The busy time and the total time, summed over all CPUs.
     machine_ticks: (u64, u64),
     machine_memory_bytes: u64,
     machine_available_bytes: u64,
     load: [f64; 3],
-    /// Threads that run or wait for a processor, where `load` is of more than the process may use.
+    /// The cgroup's runnable threads. Set only under a CPU limit, where the host's `load` does not apply.
     runnable: Option<u64>,
 }
 
-/// Looks at this process; remembers the last look, since rates are of the time between two.
+/// Samples the resource usage of this process. It retains the previous sample to compute rates.
 pub struct Probe {
     clock: Arc<dyn Clock>,
     began: Instant,
@@ -123,14 +125,15 @@ struct Last {
     machine_ticks: (u64, u64),
     cpu_cores: f64,
     cpu_busy: f64,
-    /// Of a control group, averaged as the kernel does it for machines.
+    /// The cgroup's load average, computed in the same way as the kernel computes the host's.
     load: [f64; 3],
 }
 
-/// Over how many seconds the three loads are averaged.
+/// The periods of the three load averages, in seconds.
 const LOAD_OVER: [f64; 3] = [60.0, 300.0, 900.0];
 
-/// Looks that follow each other faster share the rates of the first: processor time is counted in hundredths of a second.
+/// Samples that are closer together than this reuse the previous rates, because CPU time has a resolution of
+/// only 10 ms.
 const RATE_OVER: Duration = Duration::from_millis(500);
 
 impl fmt::Debug for Probe {
@@ -147,7 +150,7 @@ impl Probe {
         Probe { clock, began, last: Mutex::new(last) }
     }
 
-    /// The process now. Rates are of the time since the last look that was at least half a second earlier.
+    /// Takes a sample. Rates cover the time since the last sample that is at least half a second old.
     pub fn look(&self) -> ProcessInfo {
         let uptime = self.clock.monotonic().saturating_duration_since(self.began);
         let reading = system::read();
@@ -182,7 +185,7 @@ impl Probe {
 }
 
 impl Last {
-    /// Processors in use by this process, and the busy part of all processors.
+    /// Returns the cores that this process uses and the utilization of all CPUs.
     fn rates(&mut self, now: Duration, reading: &Reading) -> (f64, f64) {
         let passed = now.saturating_sub(self.at);
         if passed >= RATE_OVER {
@@ -190,7 +193,7 @@ impl Last {
             let (busy, all) = reading.machine_ticks;
             let all = all.saturating_sub(self.machine_ticks.1);
             let busy = busy.saturating_sub(self.machine_ticks.0);
-            // A group may save up time and use more than its share for a moment.
+            // A cgroup can burst above its quota for a moment.
             self.cpu_busy = if all == 0 { 0.0 } else { (busy as f64 / all as f64).min(1.0) };
             let runnable = reading.runnable.unwrap_or(0) as f64;
             for (load, over) in self.load.iter_mut().zip(LOAD_OVER) {
@@ -203,7 +206,7 @@ impl Last {
     }
 }
 
-/// The name of this machine.
+/// Returns the host name.
 pub fn host() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
@@ -244,9 +247,9 @@ mod tests {
         let seconds = Duration::from_secs;
         assert_eq!(last.rates(seconds(2), &reading(3000, 300, 400)), (1.5, 0.75));
         let soon = Duration::from_millis(2400);
-        assert_eq!(last.rates(soon, &reading(3010, 301, 401)), (1.5, 0.75), "too soon to tell");
+        assert_eq!(last.rates(soon, &reading(3010, 301, 401)), (1.5, 0.75), "too soon to compute new rates");
         assert_eq!(last.rates(seconds(4), &reading(3200, 300, 600)), (0.1, 0.0));
-        // A clock of the machine that stands still divides nothing by nothing.
+        // If the host's tick counters have not advanced, the result is 0 instead of NaN.
         assert_eq!(last.rates(seconds(6), &reading(3200, 300, 600)), (0.0, 0.0));
     }
 

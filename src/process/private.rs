@@ -18,13 +18,13 @@ const NOT_OWNER: u32 = 0o077;
 /// The umask that the process started with; `None` until it is tightened.
 static ORIGINAL_UMASK: Mutex<Option<Mode>> = Mutex::new(None);
 
-/// From now on, this process creates files with mode 0600 and directories with mode 0700.
+/// Makes this process create files with mode 0600 and directories with mode 0700 from now on.
 #[cfg(feature = "server")]
 pub(crate) fn tighten_umask() {
     ORIGINAL_UMASK.lock().get_or_insert_with(|| umask(Mode::RWXG | Mode::RWXO));
 }
 
-/// The umask for jobs, if it differs from that of this process.
+/// Returns the umask for jobs, if it differs from that of this process.
 #[cfg(target_os = "linux")]
 #[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only the shell runner starts processes"))]
 pub(crate) fn original_umask() -> Option<u32> {

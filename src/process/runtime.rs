@@ -1,20 +1,20 @@
-//! The threads on which a process of ours runs its tasks.
+//! Creates the Tokio runtime for Raftsman's processes.
 
 use std::io;
 use std::thread::available_parallelism;
 
 use tokio::runtime::{Builder, Runtime};
 
-/// As every program with tokio has it.
+/// Tokio's standard variable for the number of worker threads.
 const THREADS: &str = "TOKIO_WORKER_THREADS";
 
-/// One thread for each two processors, or as many as `TOKIO_WORKER_THREADS` says.
+/// Creates a runtime with one worker thread per two CPU cores, or with `TOKIO_WORKER_THREADS` threads.
 ///
-/// What takes long has threads of its own. A message that has to wake a second thread on its way is later by that, and
-/// takes more processor time.
+/// Long-running work has its own threads. Fewer workers mean fewer wake-ups across threads, each of which
+/// adds latency and CPU time.
 ///
 /// # Errors
-/// If `TOKIO_WORKER_THREADS` is no such number, or the system starts no thread.
+/// Fails if `TOKIO_WORKER_THREADS` is not a positive integer or a thread cannot be started.
 pub fn runtime() -> io::Result<Runtime> {
     Builder::new_multi_thread().worker_threads(threads()?).enable_all().build()
 }
@@ -25,7 +25,7 @@ fn threads() -> io::Result<usize> {
     };
     let threads = set.to_str().and_then(|set| set.parse().ok()).filter(|threads| *threads > 0);
     threads.ok_or_else(|| {
-        let problem = format!("{THREADS}: {set:?} is no number of threads; write 1 or more");
+        let problem = format!("{THREADS}: invalid number of threads {set:?}; expected 1 or more");
         io::Error::new(io::ErrorKind::InvalidInput, problem)
     })
 }
