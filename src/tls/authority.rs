@@ -1,4 +1,5 @@
-//! An authority of one's own for who has none: it signs the certificates of the JobTrackers and of those who call them.
+//! A minimal certificate authority (CA) for users who do not have one. It issues the certificates of
+//! JobTrackers and their clients.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
@@ -17,10 +18,11 @@ use rustls::pki_types::ServerName;
 
 use super::Trust;
 
-/// What the authority is called; its key tells one from another.
+/// The common name of every generated CA; they differ only in their keys. It must not change, because `sign`
+/// rebuilds the issuer name from it.
 const NAME: &str = "Raftsman authority";
 
-/// A certificate and its key, as files.
+/// The paths of a certificate and its private key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Pair {
     pub(crate) cert: PathBuf,
@@ -28,16 +30,16 @@ pub(crate) struct Pair {
 }
 
 impl Pair {
-    /// `NAME.pem` and `NAME-key.pem`.
+    /// Returns the paths `NAME.pem` and `NAME-key.pem` in `directory`.
     pub(crate) fn named(directory: &Path, name: &str) -> Pair {
         Pair { cert: directory.join(format!("{name}.pem")), key: directory.join(format!("{name}-key.pem")) }
     }
 
-    /// Neither file is replaced: a key that is gone cannot be had again.
+    /// Writes both files. Existing files are never overwritten, because a lost key cannot be recovered.
     fn write(&self, cert: &str, key: &str) -> anyhow::Result<()> {
         if let Some(directory) = self.cert.parent() {
             fs::create_dir_all(directory)
-                .with_context(|| format!("{} cannot be made", directory.display()))?;
+                .with_context(|| format!("cannot create {}", directory.display()))?;
         }
         for (path, text, mode) in [(&self.key, key, 0o600), (&self.cert, cert, 0o644)] {
             let mut file = OpenOptions::new()
@@ -45,18 +47,18 @@ impl Pair {
                 .create_new(true)
                 .mode(mode)
                 .open(path)
-                .with_context(|| format!("{} cannot be written", path.display()))?;
+                .with_context(|| format!("cannot write {}", path.display()))?;
             file.write_all(text.as_bytes())?;
         }
         Ok(())
     }
 }
 
-/// From yesterday on, since clocks differ, and for so many days.
+/// Makes the certificate valid from yesterday, to allow for clock skew, until `days` days from today.
 fn last(params: &mut CertificateParams, days: u32) -> anyhow::Result<()> {
     let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
     let midnight = |date: Date| {
-        let [month, day] = [date.month(), date.day()].map(|part| u8::try_from(part).expect("a calendar's"));
+        let [month, day] = [date.month(), date.day()].map(|part| u8::try_from(part).expect("months and days fit in a u8"));
         rcgen::date_time_ymd(date.year().into(), month, day)
     };
     params.not_before = midnight(today.yesterday()?);
@@ -78,10 +80,10 @@ fn called(name: &str) -> DistinguishedName {
     called
 }
 
-/// Makes an authority.
+/// Creates a self-signed CA.
 ///
 /// # Errors
-/// If one of the files is there already, or cannot be written.
+/// Fails if one of the files already exists or cannot be written.
 pub(crate) fn create(to: &Pair, days: u32) -> anyhow::Result<()> {
     let mut params = authority();
     last(&mut params, days)?;
@@ -89,19 +91,19 @@ pub(crate) fn create(to: &Pair, days: u32) -> anyhow::Result<()> {
     to.write(&params.self_signed(&key)?.pem(), &key.serialize_pem())
 }
 
-/// Makes a certificate for names and addresses, for both sides of a connection, signed by `authority`.
+/// Issues a server and client certificate for the given host names and IP addresses, signed by `signer`.
 ///
 /// # Errors
-/// If the authority cannot be read, a name is none, or one of the files is there already.
+/// Fails if the CA cannot be read, a name is invalid, or one of the files already exists.
 pub(crate) fn sign(signer: &Pair, to: &Pair, names: &[String], days: u32) -> anyhow::Result<()> {
-    ensure!(!names.is_empty(), "a certificate needs a name");
+    ensure!(!names.is_empty(), "a certificate needs at least one host name or IP address");
     for name in names {
-        // Whoever connects asks for a name or an address; nobody could ask for anything else.
+        // Clients can only verify a host name or an IP address.
         let asked = name.strip_prefix("*.").unwrap_or(name);
-        ensure!(ServerName::try_from(asked).is_ok(), "{name:?} is neither a host's name nor an address");
+        ensure!(ServerName::try_from(asked).is_ok(), "{name:?} is not a valid host name or IP address");
     }
     let key = fs::read_to_string(&signer.key).with_context(|| {
-        format!("{} cannot be read; `raftsman tls ca create` makes one", signer.key.display())
+        format!("cannot read {}; create a CA with `raftsman tls ca create`", signer.key.display())
     })?;
     let issuer = Issuer::new(authority(), KeyPair::from_pem(&key)?);
     let mut params = CertificateParams::new(names)?;
@@ -114,6 +116,6 @@ pub(crate) fn sign(signer: &Pair, to: &Pair, names: &[String], days: u32) -> any
     let own = KeyPair::generate()?;
     let cert = params.signed_by(&own, &issuer)?;
     let trusted = super::lasts_for(cert.der(), &[], &Trust::File(signer.cert.clone()))?;
-    ensure!(trusted.is_some(), "{} is not the authority whose key this is", signer.cert.display());
+    ensure!(trusted.is_some(), "the CA certificate {} does not match the CA key", signer.cert.display());
     to.write(&cert.pem(), &own.serialize_pem())
 }

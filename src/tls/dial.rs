@@ -1,4 +1,4 @@
-//! How a connection to a JobTracker is made: TCP, and TLS on it as the mode says.
+//! Opens connections to JobTrackers: TCP, with TLS on top depending on the mode.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -21,25 +21,26 @@ use super::resolver::Resolver;
 use super::why::{is_no_tls, why};
 use super::{Files, Mode, TlsError, provider, roots};
 
-/// A connection that was made: in plain text, or in TLS.
+/// An outgoing connection, in plain text or TLS.
 pub(crate) type Outgoing = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// Why a JobTracker that is there is not spoken to; trying again changes nothing.
+/// The JobTracker is reachable, but the connection does not meet the security requirements. A retry does not
+/// help.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct NotAsItMustBe(String);
 
-/// Makes connections; clones are the same.
+/// Opens outgoing connections. Clones share their state.
 #[derive(Clone, Debug)]
 pub(crate) struct Dialer(Arc<How>);
 
 #[derive(Debug)]
 struct How {
-    /// None calls in plain text.
+    /// `None` connects in plain text.
     tls: Option<Made<ClientConfig>>,
-    /// Whether whoever has no TLS is called in plain text.
+    /// Whether to fall back to plain text if the server does not support TLS.
     falls_back: bool,
-    /// What is said on the connection must not be overheard.
+    /// Whether the connection carries a token, which must not be exposed on the network.
     secret: bool,
     resolver: Resolver,
 }
@@ -50,24 +51,25 @@ impl Dialer {
         Dialer(Arc::new(How { tls: None, falls_back: true, secret: false, resolver: Resolver::system() }))
     }
 
-    /// Whoever says something `secret` says it beyond this machine in TLS only.
+    /// Creates a dialer. With `secret`, it allows plain text only to loopback addresses.
     ///
     /// # Errors
-    /// If the files are of no use.
+    /// Fails if the files cannot be loaded.
     pub(crate) fn of(mode: Mode, files: &Files, secret: bool) -> Result<Dialer, TlsError> {
         Dialer::with(mode, secret, || Made::of(files.clone(), config))
     }
 
-    /// For calling peer ports. A certificate that peers would reject does not replace one that they accept.
+    /// Creates a dialer for peer ports. On reload, a certificate that peers would reject does not replace one
+    /// that they accept.
     ///
     /// # Errors
-    /// If the files cannot be loaded.
+    /// Fails if the files cannot be loaded.
     #[cfg(feature = "server")]
     pub(crate) fn for_peers(mode: Mode, files: &Files) -> Result<Dialer, TlsError> {
         Dialer::with(mode, false, || Made::verified(files.clone(), config, super::verify::as_client))
     }
 
-    /// None if it calls in plain text.
+    /// Returns the certificate in use, or `None` if the dialer connects in plain text.
     #[cfg(feature = "server")]
     pub(crate) fn certificate(&self) -> Option<super::InUse> {
         self.0.tls.as_ref().map(Made::in_use)
@@ -90,18 +92,19 @@ impl Dialer {
         })))
     }
 
-    /// Looks the host up, so that a connection that follows does not wait for DNS.
+    /// Resolves the host, so that a later connection does not wait for DNS.
     ///
     /// # Errors
-    /// If the lookup fails or times out.
+    /// Fails if the lookup fails or times out.
     pub(crate) async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
         self.0.resolver.resolve(address).await
     }
 
-    /// `within` limits the TCP and TLS handshakes. The DNS lookup before them has its own timeout.
+    /// Connects to `address`. `within` limits the TCP and TLS handshakes; the DNS lookup before them has its
+    /// own timeout.
     ///
     /// # Errors
-    /// If there is no connection, or none that is as it must be; the text says why.
+    /// Fails if the connection cannot be established or does not meet the security requirements.
     pub(crate) async fn connect(&self, address: &str, within: Duration) -> io::Result<Outgoing> {
         let resolved = self.resolve(address).await?;
         tokio::time::timeout(within, self.handshake(address, &resolved)).await.unwrap_or_else(|_| {
@@ -114,17 +117,18 @@ impl Dialer {
         let tcp = open(resolved).await?;
         let Some(tls) = &self.0.tls else { return self.plain_text(address, tcp) };
         let name = ServerName::try_from(host(address).to_owned()).map_err(|_| {
-            io::Error::other(format!("{address:?} has no name that a certificate could be for"))
+            io::Error::other(format!("{address:?} does not contain a valid host name or IP address for TLS"))
         })?;
         match TlsConnector::from(tls.now()).connect(name, tcp).await {
             Ok(secure) => Ok(Either::Right(Box::new(secure))),
-            // Who hangs up without a word may be a JobTracker that stops; that says nothing about TLS.
+            // Fall back only after a non-TLS response. A closed connection may just be a JobTracker that is
+            // stopping.
             Err(error) if self.0.falls_back && is_no_tls(&error) => {
                 self.plain_text(address, open(resolved).await?)
             }
             Err(error) => {
                 let why = why(&error);
-                Err(io::Error::new(error.kind(), NotAsItMustBe(format!("no TLS with {address}: {why}"))))
+                Err(io::Error::new(error.kind(), NotAsItMustBe(format!("TLS handshake with {address} failed: {why}"))))
             }
         }
     }
@@ -134,7 +138,7 @@ impl Dialer {
         Ok(Either::Left(tcp))
     }
 
-    /// What is secret is said in plain text on this machine alone.
+    /// Rejects a plain-text connection that would carry a token to a non-loopback address.
     fn check_unheard(&self, address: &str, to: IpAddr) -> io::Result<()> {
         if !self.0.secret || to.to_canonical().is_loopback() {
             return Ok(());
@@ -144,7 +148,7 @@ impl Dialer {
     }
 }
 
-/// What stands before the port, without the brackets of an IPv6 address.
+/// Returns the host part of an address, without the brackets of an IPv6 address.
 pub(super) fn host(address: &str) -> &str {
     let host = match address.strip_prefix('[') {
         Some(rest) => rest.split_once(']').map_or(rest, |(host, _)| host),
@@ -174,7 +178,7 @@ fn config(files: &Files) -> Result<ClientConfig, TlsError> {
     Ok(config)
 }
 
-/// A dialer and an address, as tonic wants them.
+/// Adapts a dialer and an address to tonic's connector interface.
 #[derive(Clone, Debug)]
 pub(crate) struct Connector {
     pub(crate) dialer: Dialer,
@@ -214,20 +218,20 @@ mod tests {
         let dialer = Dialer(Arc::new(How { tls: None, falls_back: true, secret: false, resolver }));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("slow.test:{}", listener.local_addr().unwrap().port());
-        dialer.connect(&address, WITHIN).await.expect("it connects after the lookup");
+        dialer.connect(&address, WITHIN).await.expect("the connection succeeds after the lookup");
     }
 
     #[test]
     fn a_token_goes_beyond_this_machine_in_tls_alone() {
-        let dialer = |secret| Dialer::of(Mode::Off, &Files::default(), secret).expect("it needs no files");
-        let to = |secret, ip: &str| dialer(secret).check_unheard("n1:5870", ip.parse().expect("it is one"));
+        let dialer = |secret| Dialer::of(Mode::Off, &Files::default(), secret).expect("plain text needs no files");
+        let to = |secret, ip: &str| dialer(secret).check_unheard("n1:5870", ip.parse().expect("the address is valid"));
         for near in ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1"] {
             assert!(to(true, near).is_ok(), "{near}");
         }
         for far in ["10.0.0.1", "0.0.0.0", "fe80::1", "::ffff:10.0.0.1"] {
             let refused = to(true, far).expect_err(far).to_string();
             assert_eq!(refused, "a token is not sent to n1:5870 in plain text; use TLS");
-            assert!(to(false, far).is_ok(), "there is nothing to hide");
+            assert!(to(false, far).is_ok(), "plain text is allowed without a token");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! How long a certificate will count: asked of the same judge that asks at each handshake, on the days to come.
+//! Computes how long a certificate stays valid, by a binary search over future dates with the verifier that
+//! handshakes use.
 
 use std::time::Duration;
 
@@ -11,22 +12,23 @@ use super::{TlsError, Trust, provider, roots};
 use crate::domain::{Clock as _, SystemClock};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// Certificates that last longer need no eye on them.
+/// The upper bound of the search. Longer lifetimes need no monitoring.
 const DAYS_MAX: u32 = 20_000;
 
 #[cfg(feature = "server")]
 impl InUse {
-    /// For how many days the certificate stays valid for callers that trust the same CAs; 0 if it is not valid now.
+    /// Returns for how many days the certificate stays valid for clients that trust the same CAs, or 0 if it
+    /// is not valid now.
     pub(crate) fn days_left(&self) -> Option<u32> {
         let (shown, between) = self.chain.split_first()?;
         Some(lasts_for(shown, between, &self.trust).ok()?.unwrap_or(0))
     }
 }
 
-/// How many whole days from now on `shown` is taken by who trusts `trust`; none if it is not taken now.
+/// Returns for how many whole days `leaf` stays valid under `trust`, or `None` if it is not valid now.
 ///
 /// # Errors
-/// If those who are trusted cannot be read.
+/// Fails if the trusted CAs cannot be read or the certificate cannot be parsed.
 pub(super) fn lasts_for(
     shown: &CertificateDer<'_>,
     between: &[CertificateDer<'_>],

@@ -1,4 +1,4 @@
-//! The files of certificates and keys, and what is made of them: made anew when they change.
+//! Loads certificate and key files, and reloads the configuration built from them when they change.
 
 use std::fmt;
 use std::os::unix::fs::MetadataExt as _;
@@ -13,29 +13,33 @@ use tokio::time::Instant;
 
 use super::Trust;
 
-/// How often it is looked whether a file is another one, and only when somebody connects.
+/// The minimum interval between checks for changed files. A check happens only when the configuration is
+/// used.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The permission of everybody to read.
+/// The permission bit that makes a file world-readable.
 const ALL_READ: u32 = 0o004;
 
-/// PEM files.
+/// The paths of the PEM files for one side of a TLS connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Files {
-    /// The authorities that are trusted; without it those of the system.
+    /// The trusted certificate authorities (CAs). If it is `None`, the system's root certificates are used.
     pub ca: Option<PathBuf>,
-    /// What this side shows: its certificate, and those between it and the authority.
+    /// This side's certificate, followed by any intermediate certificates.
     pub cert: Option<PathBuf>,
-    /// The key of that certificate.
+    /// The private key of the certificate.
     pub key: Option<PathBuf>,
 }
 
-/// Why there is no TLS with these files.
+/// The reason why TLS cannot be set up with the given files.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
+    /// A file cannot be read or has invalid content.
     #[error("{path}: {problem}")]
     File { path: PathBuf, problem: String },
-    #[error("a certificate needs its key and a key its certificate; one of the two files is not given")]
+    /// Only one of the certificate and the key is specified.
+    #[error("a certificate and its key must be specified together, but one of the two files is missing")]
     Half,
+    /// The files do not form a usable TLS configuration.
     #[error("{0}")]
     Unfit(String),
 }
@@ -46,14 +50,14 @@ impl TlsError {
     }
 }
 
-/// A certificate with those above it, and its key.
+/// A certificate chain and its private key.
 pub(super) type Own = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 impl Files {
-    /// What this side shows, if it has something to show.
+    /// Loads this side's certificate chain and key, if they are configured.
     ///
     /// # Errors
-    /// If only one of the two files is given, one of them cannot be read, or everybody can read the key.
+    /// Fails if only one of the two files is specified, a file cannot be read, or the key is world-readable.
     pub(super) fn own(&self) -> Result<Option<Own>, TlsError> {
         let (cert, key) = match (&self.cert, &self.key) {
             (Some(cert), Some(key)) => (cert, key),
@@ -63,11 +67,11 @@ impl Files {
         let chain = CertificateDer::pem_file_iter(cert).map_err(|error| TlsError::file(cert, error))?;
         let chain: Vec<_> = chain.collect::<Result<_, _>>().map_err(|error| TlsError::file(cert, error))?;
         if chain.is_empty() {
-            return Err(TlsError::file(cert, "there is no certificate in PEM"));
+            return Err(TlsError::file(cert, "the file contains no PEM certificate"));
         }
         let mode = std::fs::metadata(key).map_err(|error| TlsError::file(key, error))?.mode();
         if mode & ALL_READ != 0 {
-            return Err(TlsError::file(key, "everybody can read this key; chmod 600 or 640 it"));
+            return Err(TlsError::file(key, "the key file is world-readable; run chmod 600 or 640 on it"));
         }
         let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| TlsError::file(key, error))?;
         Ok(Some((chain, secret)))
@@ -86,7 +90,7 @@ impl Files {
     }
 }
 
-/// By what a file is known to be another one.
+/// The modification time, inode and size of each file, used to detect changes.
 type Stamps = [Option<(SystemTime, u64, u64)>; 3];
 
 type Make<T> = Box<dyn Fn(&Files) -> Result<T, TlsError> + Send + Sync>;
@@ -101,8 +105,8 @@ pub(crate) struct InUse {
     pub(crate) problem: Option<String>,
 }
 
-/// What is made of files, always of those that are there now. While they do not fit together, as between two copies, the
-/// last that did is used, and loading is retried.
+/// A value that is built from TLS files and rebuilt when they change. While the files are inconsistent, as
+/// when only one has been replaced so far, the last good value stays in use and loading is retried.
 pub(super) struct Made<T> {
     files: Files,
     make: Make<T>,
@@ -117,7 +121,7 @@ struct Now<T> {
         expect(dead_code, reason = "only a JobTracker reports its certificates")
     )]
     chain: Vec<CertificateDer<'static>>,
-    /// Whether `made` passed verification when it was loaded.
+    /// Whether `value` passed verification when it was loaded.
     is_verified: bool,
     problem: Option<String>,
     stamps: Stamps,
@@ -126,13 +130,15 @@ struct Now<T> {
 
 impl<T> fmt::Debug for Made<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Made").field("files", &self.files).finish_non_exhaustive()
+        f.debug_struct("Made").field("Reloadable", &self.files).finish_non_exhaustive()
     }
 }
 
 impl<T> Made<T> {
+    /// Builds the initial value from the files.
+    ///
     /// # Errors
-    /// If nothing can be made of them.
+    /// Fails if `make` fails.
     pub(super) fn of(
         files: Files,
         make: impl Fn(&Files) -> Result<T, TlsError> + Send + Sync + 'static,
@@ -140,10 +146,11 @@ impl<T> Made<T> {
         Made::verified(files, make, |_| Ok(()))
     }
 
-    /// Files that fail `verify` are reported, and never replace files that passed it.
+    /// Like `new`, with an additional check. Files that fail `verify` are reported, and never replace files
+    /// that passed it.
     ///
     /// # Errors
-    /// If nothing can be made of them.
+    /// Fails if `make` fails.
     pub(super) fn verified(
         files: Files,
         make: impl Fn(&Files) -> Result<T, TlsError> + Send + Sync + 'static,
@@ -158,7 +165,7 @@ impl<T> Made<T> {
         self.look(LOOK_EVERY)
     }
 
-    /// Loads changed files first, as a new connection would.
+    /// Returns the certificate in use. Changed files are reloaded first, as for a new connection.
     #[cfg(feature = "server")]
     pub(super) fn in_use(&self) -> InUse {
         self.look(LOOK_EVERY);
@@ -202,7 +209,7 @@ impl<T> Made<T> {
 
 impl<T> Now<T> {
     fn load(files: &Files, make: &Make<T>, verify: &Make<()>) -> Result<Now<T>, TlsError> {
-        // Taken first, so that files which change during the load are loaded again.
+        // Read the stamps first, so that files which change during the load are loaded again.
         let stamps = files.stamps();
         let made = Arc::new(make(files)?);
         let chain = files.own()?.map(|(chain, _)| chain).unwrap_or_default();

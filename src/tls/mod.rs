@@ -1,8 +1,9 @@
-//! TLS on the ports and on the way to them, by rustls with ring.
+//! TLS for listeners and outgoing connections, using rustls with ring.
 //!
-//! A port tells by the first byte whether somebody speaks TLS, and a caller whether he got an answer in it; so four modes
-//! lead from plain text to TLS one process after the other, and nothing stops. Files are read again when they change. Not here:
-//! who may do what (`front`), and what calls out to services of others (`http_client`).
+//! A listener detects TLS from the first byte, and a client detects whether the response is TLS. The four
+//! modes therefore let a cluster move from plain text to TLS one process at a time, without downtime. Files
+//! are reloaded when they change. Browser origin checks are in `front`, and requests to external services are
+//! in `http_client`.
 
 #[cfg(feature = "cli")]
 pub(crate) mod authority;
@@ -36,16 +37,16 @@ pub(crate) use verify::client_auth as verify_client_auth;
 #[cfg(feature = "node")]
 pub(crate) use why::is_refused;
 
-/// Whether connections are encrypted; the steps between the ends make turning it on a rolling restart.
+/// Whether connections are encrypted. The intermediate modes allow TLS to be enabled with rolling restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Mode {
-    /// Plain text both ways.
+    /// Connects in plain text and accepts only plain text.
     #[default]
     Off,
-    /// Calls in plain text; takes both.
+    /// Connects in plain text and accepts both plain text and TLS.
     Allow,
-    /// Calls in TLS, and in plain text whom has none; takes both.
+    /// Connects with TLS, or in plain text if the server does not support TLS. Accepts both.
     Prefer,
-    /// TLS both ways.
+    /// Connects with TLS and accepts only TLS.
     Require,
 }

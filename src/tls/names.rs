@@ -1,6 +1,8 @@
-//! By which certificates JobTrackers know each other: the authority says that a name is right, this list whose names count.
+//! Decides which client certificates identify a JobTracker. The CA vouches for a certificate's names, and an
+//! allowlist defines which names are JobTrackers.
 //!
-//! The same authority may give certificates to TaskTrackers and people; none of them may pass as a JobTracker.
+//! The same CA may issue certificates to TaskTrackers and users, and those must not be accepted as
+//! JobTrackers.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -13,19 +15,20 @@ use rustls::{
 };
 use webpki::EndEntityCert;
 
-/// Names and addresses that certificates are made out to; `*.example.org` is every name right below example.org.
+/// An allowlist of certificate names and IP addresses. `*.example.org` matches every name one level below
+/// example.org.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names {
     fixed: Vec<String>,
     members: Members,
 }
 
-/// Whether the hosts of the cluster's current members count as well.
+/// Whether the hosts of the cluster's current members are also allowed.
 #[derive(Clone, Default)]
 enum Members {
     #[default]
     Excluded,
-    /// They count once the node runs.
+    /// They are allowed once the running node provides their addresses.
     Wanted,
     #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only a JobTracker has members"))]
     From(Arc<dyn Fn() -> Vec<String> + Send + Sync>),
@@ -46,7 +49,7 @@ impl PartialEq for Members {
 impl Eq for Members {}
 
 impl Names {
-    /// Each with or without a port.
+    /// Creates an allowlist from names or addresses, each with or without a port.
     pub fn of<'a>(names: impl IntoIterator<Item = &'a str>) -> Names {
         let bare = |text: &str| super::dial::host(text).to_ascii_lowercase();
         let fixed = names.into_iter().map(bare).filter(|name| !name.is_empty()).collect();
@@ -73,7 +76,7 @@ impl Names {
         }
     }
 
-    /// The names that are accepted now.
+    /// Returns the names that are currently accepted.
     fn current(&self) -> Vec<String> {
         let mut names = self.fixed.clone();
         if let Members::From(addresses) = &self.members {
@@ -103,12 +106,12 @@ fn is_right_below(name: &str, above: &str) -> bool {
     below.is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(above)) && name.parse::<IpAddr>().is_err()
 }
 
-/// Who has a certificate of the authority and is none of these.
+/// The certificate was issued by the trusted CA, but has none of the allowed names.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("its certificate is for none of the names that JobTrackers have here: {}", .0.join(", "))]
+#[error("its certificate has none of the allowed JobTracker names: {}", .0.join(", "))]
 struct Unknown(Vec<String>);
 
-/// The authority's word, and then the names.
+/// Verifies a client certificate against the CA and then against the allowed names.
 #[derive(Debug)]
 pub(super) struct KnownPeers {
     pub(super) issued: Arc<dyn ClientCertVerifier>,

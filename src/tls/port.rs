@@ -1,7 +1,7 @@
-//! What a listener takes: TLS, plain text, or both, told apart by the first byte.
+//! Accepts TLS, plain text or both on a listener, distinguished by the first byte.
 //!
-//! The handshake is part of a connection's first read, so that nobody who is slow holds up the next one; whoever gives a
-//! connection its time gives it for both.
+//! The handshake runs as part of a connection's first read, so a slow client does not block the accept loop.
+//! A timeout on that read covers the handshake too.
 
 use std::io;
 use std::mem;
@@ -24,18 +24,19 @@ use super::why::why;
 use super::{Files, Mode, Names, TlsError, Trust, provider, roots};
 use crate::refusals::{self, Refusals};
 
-/// How a TLS connection begins.
+/// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
-/// How HTTP/2 in plain text begins.
+/// The start of the plain-text HTTP/2 preface.
 const HTTP_2: &[u8] = b"PRI";
-/// For who speaks plain HTTP/1 where TLS is required.
+/// The response to plain-text HTTP/1 on a port that requires TLS.
 const USE_HTTPS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n\
     this port speaks TLS only; use https\n";
-/// The same in HTTP/2: empty SETTINGS, then GOAWAY with INADEQUATE_SECURITY and the words.
+/// The response to plain-text HTTP/2 on such a port: an empty SETTINGS frame, then GOAWAY with
+/// INADEQUATE_SECURITY and a message.
 const USE_TLS: &[u8] =
     b"\0\0\0\x04\0\0\0\0\0\0\0\x20\x07\0\0\0\0\0\0\0\0\0\0\0\0\x0cthis port speaks TLS only";
 
-/// What a listener takes; clones are the same.
+/// The TLS configuration of a listener. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct Port(Option<Arc<Tls>>);
 
@@ -47,23 +48,23 @@ struct Tls {
 }
 
 impl Port {
-    /// Plain text only.
+    /// Creates a port that accepts only plain text.
     pub fn plain() -> Port {
         Port(None)
     }
 
-    /// A port for anybody who trusts this side's certificate.
+    /// Creates a port that does not require client certificates.
     ///
     /// # Errors
-    /// If the files are of no use.
+    /// Fails if the files cannot be loaded.
     pub fn of(mode: Mode, files: &Files, refusals: Arc<Refusals>) -> Result<Port, TlsError> {
         Port::with(mode, refusals, || Made::of(files.clone(), |files| config(files, None)))
     }
 
-    /// The same for a server that speaks HTTP/1 alone.
+    /// Like [`Port::of`], for a server that supports only HTTP/1.
     ///
     /// # Errors
-    /// If the files are of no use.
+    /// Fails if the files cannot be loaded.
     pub fn of_http_1(mode: Mode, files: &Files, refusals: Arc<Refusals>) -> Result<Port, TlsError> {
         let make = |files: &Files| {
             let mut config = config(files, None)?;
@@ -73,10 +74,11 @@ impl Port {
         Port::with(mode, refusals, || Made::of(files.clone(), make))
     }
 
-    /// A port for those who show a certificate of the same authority for one of these names.
+    /// Creates a port with mutual TLS. A client must present a certificate from the configured CA for one of
+    /// `names`.
     ///
     /// # Errors
-    /// If the files are of no use.
+    /// Fails if the files cannot be loaded.
     pub fn for_peers(
         mode: Mode,
         files: &Files,
@@ -86,11 +88,11 @@ impl Port {
         Port::with(mode, refusals, || Made::of(files.clone(), move |files| config(files, Some(&names))))
     }
 
-    /// The same for a JobTracker that its peers call at `address`. A certificate that they would reject does not replace one
-    /// that they accept.
+    /// Like [`Port::for_peers`], for a JobTracker that its peers reach at `address`. On reload, a certificate
+    /// that they would reject does not replace one that they accept.
     ///
     /// # Errors
-    /// If the files cannot be loaded.
+    /// Fails if the files cannot be loaded.
     #[cfg(feature = "server")]
     pub(crate) fn for_peers_at(
         address: Option<String>,
@@ -104,7 +106,7 @@ impl Port {
         Port::with(mode, refusals, || Made::verified(files.clone(), make, verify))
     }
 
-    /// None if it takes plain text only.
+    /// Returns the certificate in use, or `None` if the port accepts only plain text.
     #[cfg(feature = "server")]
     pub(crate) fn certificate(&self) -> Option<super::InUse> {
         self.0.as_ref().map(|tls| tls.config.in_use())
@@ -122,6 +124,7 @@ impl Port {
         Ok(Port(Some(Arc::new(Tls { requires: mode == Mode::Require, config, refusals }))))
     }
 
+    /// Wraps an accepted TCP connection. Any TLS handshake runs on its first read or write.
     pub fn incoming(&self, tcp: TcpStream, from: SocketAddr) -> Incoming {
         Incoming(match &self.0 {
             None => Stage::Open(Either::Left(tcp)),
@@ -134,7 +137,7 @@ fn config(files: &Files, peers: Option<&Names>) -> Result<ServerConfig, TlsError
     let unfit = |error: &dyn std::fmt::Display| TlsError::Unfit(error.to_string());
     let (chain, key) = files
         .own()?
-        .ok_or_else(|| TlsError::Unfit("a port that speaks TLS needs a certificate and its key".into()))?;
+        .ok_or_else(|| TlsError::Unfit("a TLS port needs a certificate and its key".into()))?;
     let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| unfit(&error))?;
@@ -142,7 +145,7 @@ fn config(files: &Files, peers: Option<&Names>) -> Result<ServerConfig, TlsError
         None => config.with_no_client_auth(),
         Some(names) => {
             let ca = files.ca.clone().ok_or_else(|| {
-                TlsError::Unfit("JobTrackers know each other by an authority; give its file".into())
+                TlsError::Unfit("the peer port needs a CA to verify other JobTrackers; set tls.ca_file".into())
             })?;
             let issued =
                 WebPkiClientVerifier::builder_with_provider(Arc::new(roots(&Trust::File(ca))?), provider())
@@ -153,7 +156,7 @@ fn config(files: &Files, peers: Option<&Names>) -> Result<ServerConfig, TlsError
     };
     let mut config = config.with_single_cert(chain, key).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => {
-            TlsError::Unfit("the key is not that of the certificate".into())
+            TlsError::Unfit("the key does not match the certificate".into())
         }
         error => unfit(&error),
     })?;
@@ -161,10 +164,10 @@ fn config(files: &Files, peers: Option<&Names>) -> Result<ServerConfig, TlsError
     Ok(config)
 }
 
-/// What is spoken on a connection, in plain text or in TLS.
+/// An established connection, in plain text or TLS.
 type Opened = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// One connection that was accepted.
+/// An accepted connection.
 #[derive(Debug)]
 pub struct Incoming(Stage);
 
@@ -180,12 +183,12 @@ struct Greeting(Box<tokio_rustls::Accept<TcpStream>>);
 
 impl std::fmt::Debug for Greeting {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Greeting")
+        f.write_str("Handshake")
     }
 }
 
 impl Incoming {
-    /// Ready when it is known what is spoken.
+    /// Returns `Ready` once the protocol is detected and any handshake is complete.
     fn poll_open(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             match &mut self.0 {
@@ -196,7 +199,7 @@ impl Incoming {
                     let mut first = ReadBuf::new(&mut first);
                     ready!(tcp.poll_peek(context, &mut first))?;
                     let Stage::New { tcp, from, tls } = mem::replace(&mut self.0, Stage::Refused) else {
-                        unreachable!("it was matched")
+                        unreachable!("the stage was just matched as `New`")
                     };
                     self.0 = match first.filled() {
                         [HANDSHAKE, ..] => {
@@ -230,17 +233,18 @@ impl Incoming {
 impl Incoming {
     fn poll_opened(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Pin<&mut Opened>>> {
         ready!(self.poll_open(context))?;
-        let Stage::Open(open) = &mut self.0 else { unreachable!("it is open") };
+        let Stage::Open(open) = &mut self.0 else { unreachable!("`poll_open` succeeded") };
         Poll::Ready(Ok(Pin::new(open)))
     }
 }
 
-/// The last words fit into the connection's buffer. What was sent is read first: else the close would take them back.
+/// Sends a final response, which fits into the socket buffer. Pending input is read first, because closing
+/// with unread data would reset the connection and discard the response.
 fn send_away(tcp: &TcpStream, words: &[u8]) {
     let mut sent = [0; 4096];
     while tcp.try_read(&mut sent).is_ok_and(|read| read > 0) {}
     if let Err(error) = tcp.try_write(words) {
-        tracing::debug!(%error, "a connection is gone already");
+        tracing::debug!(%error, "cannot send the rejection; the connection is already closed");
     }
 }
 
@@ -279,7 +283,7 @@ impl AsyncWrite for Incoming {
         ready!(self.get_mut().poll_opened(context))?.poll_write_vectored(context, bytes)
     }
 
-    /// Both kinds take many pieces at once.
+    /// Both plain-text and TLS streams support vectored writes.
     fn is_write_vectored(&self) -> bool {
         true
     }

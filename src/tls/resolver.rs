@@ -14,7 +14,7 @@ use futures_util::future::{BoxFuture, FutureExt as _, Shared};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-/// glibc waits 5 s for each dead name server, and knows at most three.
+/// glibc waits 5 s for each unresponsive name server and uses at most three.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a caller waits for a fresh result when it could use a recent one.
 const FRESH_RESULT_WAIT: Duration = Duration::from_millis(100);
@@ -24,7 +24,7 @@ const RESULT_AGE_MAX: Duration = Duration::from_secs(30);
 type Found = Result<Vec<SocketAddr>, String>;
 type Lookup = fn(String) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
 
-/// Clones share their lookups and results.
+/// A DNS resolver. Clones share their lookups and results.
 #[derive(Clone)]
 pub(super) struct Resolver {
     lookup: Lookup,
@@ -53,10 +53,10 @@ impl Resolver {
         Resolver { lookup, names: Arc::default() }
     }
 
-    /// The socket addresses of `host:port`.
+    /// Returns the socket addresses of `host:port`.
     ///
     /// # Errors
-    /// If the lookup fails or times out.
+    /// Fails if the lookup fails or times out.
     pub(super) async fn resolve(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
         if let Ok(literal) = address.parse() {
             return Ok(vec![literal]);

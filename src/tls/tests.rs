@@ -1,4 +1,4 @@
-//! Both sides of a connection, with certificates of an authority that each test makes.
+//! Tests both sides of a connection, with certificates from a CA that each test creates.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,17 +14,17 @@ use super::authority::{self, Pair};
 use super::*;
 use crate::refusals::Refusals;
 
-/// An authority and what it signed.
+/// A temporary CA and the certificates that it has issued.
 pub(crate) struct Authority(TempDir);
 
 impl Authority {
     pub(crate) fn new() -> Authority {
         let directory = tempfile::tempdir().expect("a directory");
-        authority::create(&Pair::named(directory.path(), "ca"), 30).expect("an authority");
+        authority::create(&Pair::named(directory.path(), "ca"), 30).expect("the CA can be created");
         Authority(directory)
     }
 
-    /// What a side has that shows a certificate for these names.
+    /// Issues a certificate for these names and returns its files.
     pub(crate) fn files(&self, names: &[&str]) -> Files {
         let to = Pair::named(self.0.path(), &names[0].replace(':', "-"));
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
@@ -32,7 +32,7 @@ impl Authority {
         Files { ca: Some(self.0.path().join("ca.pem")), cert: Some(to.cert), key: Some(to.key) }
     }
 
-    /// What a side has that shows nothing.
+    /// Returns the files for a side that trusts this CA and has no certificate.
     pub(crate) fn trusted(&self) -> Files {
         Files { ca: Some(self.0.path().join("ca.pem")), ..Files::default() }
     }
@@ -41,22 +41,23 @@ impl Authority {
 pub(super) fn certificate(names: &[&str]) -> CertificateDer<'static> {
     let authority = Authority::new();
     let files = authority.files(names);
-    CertificateDer::from_pem_file(files.cert.expect("it has one")).expect("it is one")
+    CertificateDer::from_pem_file(files.cert.expect("a certificate was issued")).expect("the certificate is valid PEM")
 }
 
-/// Says hello to `port` by `dialer`, and what came back or went wrong; and what the port refused.
+/// Sends `hello` through `dialer` to an echo server on `port`. Returns whether the connection used TLS, or
+/// the error.
 async fn greet(port: Port, dialer: Dialer) -> Result<bool, String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let served = tokio::spawn(async move {
-        // Whoever falls back comes twice.
+        // A client that falls back to plain text connects twice.
         loop {
             let (tcp, from) = listener.accept().await.unwrap();
             let mut incoming = port.incoming(tcp, from);
             tokio::spawn(async move {
                 let mut heard = [0; 5];
                 if incoming.read_exact(&mut heard).await.is_ok() {
-                    // What is no greeting is answered as HTTP answers it.
+                    // Respond to any other input as an HTTP server would.
                     let answer =
                         if &heard == b"hello" { &heard[..] } else { b"HTTP/1.1 400 Bad Request\r\n\r\n" };
                     incoming.write_all(answer).await.unwrap();
@@ -73,7 +74,7 @@ async fn greet(port: Port, dialer: Dialer) -> Result<bool, String> {
         outgoing.flush().await.map_err(problem)?;
         let mut back = [0; 5];
         outgoing.read_exact(&mut back).await.map_err(problem)?;
-        // Another answer is a refusal in plain text.
+        // Any other response is a plain-text rejection.
         let is_secure = matches!(outgoing, Either::Right(_));
         if &back == b"hello" { Ok(is_secure) } else { Err(String::from_utf8_lossy(&back).into_owned()) }
     };
@@ -130,9 +131,9 @@ async fn who_is_not_trusted_is_told_why_and_never_called_in_plain_text() {
         greet(port(&here), call(&theirs.trusted())).await.unwrap_err(),
         greet(port(&other_name), call(&ours.trusted())).await.unwrap_err(),
     ];
-    let why = wrong.map(|text| text.split_once(": ").expect("it says why").1.to_owned());
+    let why = wrong.map(|text| text.split_once(": ").expect("the error has a reason").1.to_owned());
     expect_test::expect![[r#"
-        its certificate is of an authority that is not trusted here; give that one's file
+        its certificate was issued by an untrusted CA; specify that CA's certificate file
         its certificate is for n2.example, not for 127.0.0.1"#]]
     .assert_eq(&why.join("\n"));
     assert_eq!(greet(port(&here), call(&ours.trusted())).await, Ok(true));
@@ -151,14 +152,14 @@ async fn only_certificates_with_a_jobtrackers_name_pass_the_peer_port() {
     assert_eq!(greet(port(), call(&ours.files(&["n1.example"]))).await, Ok(true));
     let foreign = Files { ca: ours.trusted().ca, ..theirs.files(&["n1.example"]) };
     for stranger in [ours.trusted(), ours.files(&["worker.example"]), foreign] {
-        greet(port(), call(&stranger)).await.expect_err("it is no JobTracker");
+        greet(port(), call(&stranger)).await.expect_err("the client is not a JobTracker");
     }
     assert_eq!(refusals.counts(), [("handshake", 3)]);
 }
 
 #[tokio::test]
 async fn a_secret_is_kept_from_plain_text_beyond_this_machine() {
-    // Loopback is this machine; no other address is called by a test.
+    // Tests connect only to loopback, where plain text is allowed.
     let secret = Dialer::of(Mode::Off, &Files::default(), true).unwrap();
     assert_eq!(greet(Port::plain(), secret).await, Ok(false));
 }
@@ -171,7 +172,7 @@ fn a_certificate_lasts_as_long_as_it_was_made_for() {
     let trust = |authority: &Authority| Trust::File(authority.trusted().ca.unwrap());
     let lasts = lasts_for(&shown, &[], &trust(&authority)).unwrap();
     assert!([Some(9), Some(10)].contains(&lasts), "{lasts:?}");
-    assert_eq!(lasts_for(&shown, &[], &trust(&Authority::new())).unwrap(), None, "another one's");
+    assert_eq!(lasts_for(&shown, &[], &trust(&Authority::new())).unwrap(), None, "a different CA must not validate it");
 }
 
 #[test]
@@ -181,13 +182,13 @@ fn files_that_are_of_no_use_are_named() {
     let port =
         |files: &Files| Port::of(Mode::Allow, files, Arc::default()).map(drop).unwrap_err().to_string();
     let mixed = Files { key: two.key.clone(), ..one.clone() };
-    assert_eq!(port(&mixed), "the key is not that of the certificate");
+    assert_eq!(port(&mixed), "the key does not match the certificate");
     assert_eq!(port(&Files { key: None, ..one.clone() }), TlsError::Half.to_string());
-    assert!(port(&Files { cert: two.key, ..one.clone() }).contains("n2-key.pem: there is no certificate"));
+    assert!(port(&Files { cert: two.key, ..one.clone() }).contains("n2-key.pem: the file contains no PEM certificate"));
     let key = one.key.clone().unwrap();
     std::fs::set_permissions(&key, std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
     assert!(
-        port(&one).ends_with("n1-key.pem: everybody can read this key; chmod 600 or 640 it"),
+        port(&one).ends_with("n1-key.pem: the key file is world-readable; run chmod 600 or 640 on it"),
         "{}",
         port(&one)
     );
@@ -201,7 +202,7 @@ fn a_certificate_is_for_names_that_somebody_could_call() {
         authority::sign(&ca, &to, &[name.to_owned()], 1).map_err(|error| error.to_string())
     };
     for wrong in ["a b", "", "n1:5870", "https://n1"] {
-        assert!(sign(wrong).unwrap_err().ends_with("is neither a host's name nor an address"), "{wrong}");
+        assert!(sign(wrong).unwrap_err().ends_with("is not a valid host name or IP address"), "{wrong}");
     }
     sign("*.jobs.example").unwrap();
 }

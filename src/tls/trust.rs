@@ -1,4 +1,4 @@
-//! Whose word says that the other side is who it claims to be.
+//! Loads the trusted root certificates and selects the cryptography provider.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::TlsError;
 
-/// Whose word counts.
+/// The source of the trusted root certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Trust {
     /// The certificates that this system trusts, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
@@ -26,23 +26,25 @@ pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// Bytes that nobody can guess.
+/// Returns cryptographically secure random bytes.
 #[cfg(feature = "server")]
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    provider().secure_random.fill(&mut bytes).expect("the system has randomness");
+    provider().secure_random.fill(&mut bytes).expect("the system's random number generator works");
     bytes
 }
 
+/// Loads the root certificates.
+///
 /// # Errors
-/// If there are none.
+/// Fails if they cannot be read or there are none.
 pub(crate) fn roots(trust: &Trust) -> Result<RootCertStore, TlsError> {
     match trust {
         Trust::System => {
             let mut roots = RootCertStore::empty();
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
             if roots.is_empty() {
-                return Err(TlsError::Unfit("this system has no root certificates to trust".into()));
+                return Err(TlsError::Unfit("no root certificates were found on this system".into()));
             }
             Ok(roots)
         }
@@ -62,5 +64,5 @@ fn read(path: &Path) -> Result<RootCertStore, TlsError> {
         let certificate = certificate.map_err(|error| TlsError::file(path, error))?;
         roots.add(certificate).map_err(|error| TlsError::file(path, error))?;
     }
-    if roots.is_empty() { Err(TlsError::file(path, "it holds no certificate in PEM")) } else { Ok(roots) }
+    if roots.is_empty() { Err(TlsError::file(path, "the file contains no PEM certificate")) } else { Ok(roots) }
 }

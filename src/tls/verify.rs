@@ -1,6 +1,7 @@
 //! Verifies a JobTracker's own peer certificate the way its peers will.
 //!
-//! Connections between peers last long, so a bad certificate would otherwise go unnoticed until the next restart.
+//! Connections between peers are long-lived, so a bad certificate would otherwise go unnoticed until the next
+//! restart.
 
 use std::time::Duration;
 
@@ -11,10 +12,11 @@ use super::dial::host;
 use super::{Files, TlsError, provider, roots};
 use crate::domain::{Clock as _, SystemClock};
 
-/// Checks that peers which connect to `address` accept the certificate. Without an address, its names are not checked.
+/// Checks that peers which connect to `address` accept the certificate. Without an address, its names are not
+/// checked.
 ///
 /// # Errors
-/// If the files cannot be read, or with the reason for the rejection.
+/// Fails if the files cannot be read or peers would reject the certificate.
 pub(super) fn as_server(files: &Files, address: Option<&str>) -> Result<(), TlsError> {
     let chain = chain(files)?;
     verify(files, &chain, KeyUsage::server_auth())?;
@@ -28,17 +30,19 @@ pub(super) fn as_server(files: &Files, address: Option<&str>) -> Result<(), TlsE
     })
 }
 
-/// Checks that the certificate also works for calling peers.
+/// Checks that the certificate also works as a client certificate for connections to peers.
 ///
 /// # Errors
-/// If the files cannot be read, or with the reason for the rejection.
+/// Fails if the files cannot be read or peers would reject the certificate.
 pub(super) fn as_client(files: &Files) -> Result<(), TlsError> {
     client_auth(files)?;
     verify(files, &chain(files)?, KeyUsage::client_auth())
 }
 
+/// Checks that the certificate is not restricted to server authentication.
+///
 /// # Errors
-/// If the files cannot be read, or the certificate is valid for servers only.
+/// Fails if the files cannot be read or the certificate is valid for servers only.
 pub(crate) fn client_auth(files: &Files) -> Result<(), TlsError> {
     let chain = chain(files)?;
     let is_valid_for = |usage| verify(files, &chain, usage).is_ok();
@@ -50,7 +54,7 @@ pub(crate) fn client_auth(files: &Files) -> Result<(), TlsError> {
     Ok(())
 }
 
-/// Never empty.
+/// Loads the certificate chain, which is never empty.
 fn chain(files: &Files) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     files.own()?.map(|(chain, _)| chain).ok_or(TlsError::Half)
 }

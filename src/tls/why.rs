@@ -1,45 +1,46 @@
-//! Why a handshake failed, in words that say what to do.
+//! Turns TLS handshake failures into messages that name the cause and the fix.
 
 use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-/// Whether the other side answered in something else than TLS.
+/// Returns whether the other side responded with something other than TLS.
 pub(super) fn is_no_tls(error: &io::Error) -> bool {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref());
     matches!(tls, Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)))
 }
 
-/// Whether a connection ended because the other side refuses this one's certificate. In TLS 1.3 that is heard with the first
-/// answer, when the handshake is over, and HTTP/2 keeps nothing but its text.
+/// Returns whether a connection ended because the other side rejected our certificate. In TLS 1.3, the alert
+/// arrives with the first response after the handshake, and the HTTP/2 layer preserves only its text.
 #[cfg(feature = "node")]
 pub(crate) fn is_refused(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut chain = std::iter::successors(Some(error), |error| error.source());
     chain.any(|error| error.to_string().starts_with("received fatal alert: "))
 }
 
-/// What `error`, which came from a handshake, means for this side.
+/// Describes a handshake error. In the result, "it" refers to the other side of the connection.
 pub(super) fn why(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return match error.kind() {
-            io::ErrorKind::UnexpectedEof => "it hung up in the middle of the handshake".into(),
+            io::ErrorKind::UnexpectedEof => "it closed the connection during the handshake".into(),
             _ => error.to_string(),
         };
     };
     match tls {
         Error::InvalidCertificate(problem) => certificate(problem),
         Error::AlertReceived(alert) => refused(*alert),
-        Error::InvalidMessage(_) => "it speaks no TLS".into(),
-        Error::NoCertificatesPresented => "it showed no certificate".into(),
+        Error::InvalidMessage(_) => "it does not use TLS".into(),
+        Error::NoCertificatesPresented => "it presented no certificate".into(),
         other => other.to_string(),
     }
 }
 
 fn certificate(problem: &CertificateError) -> String {
     match problem {
-        // All authorities that `raftsman tls` makes have one name, and are told apart by their keys.
+        // All CAs that `raftsman tls` creates have the same name, so the wrong one causes a bad signature
+        // instead of an unknown issuer.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "its certificate is of an authority that is not trusted here; give that one's file".into()
+            "its certificate was issued by an untrusted CA; specify that CA's certificate file".into()
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "its certificate has expired".into()
@@ -48,7 +49,7 @@ fn certificate(problem: &CertificateError) -> String {
             "its certificate is not valid yet; compare the clocks".into()
         }
         CertificateError::NotValidForNameContext { expected, presented } => {
-            // Each is told as `DnsName("n1")` or `IpAddress(10.0.0.1)`.
+            // rustls formats each name as `DnsName("n1")` or `IpAddress(10.0.0.1)`.
             let bare = |name: &String| {
                 let inner = name.split_once('(').map_or(name.as_str(), |(_, inner)| inner);
                 inner.trim_matches(['"', ')']).to_owned()
@@ -57,24 +58,24 @@ fn certificate(problem: &CertificateError) -> String {
             format!("its certificate is for {}, not for {}", names.join(", "), expected.to_str())
         }
         CertificateError::Other(told) => told.0.to_string(),
-        other => format!("its certificate is refused: {other}"),
+        other => format!("its certificate was rejected: {other}"),
     }
 }
 
 fn refused(alert: AlertDescription) -> String {
     match alert {
         AlertDescription::CertificateRequired | AlertDescription::NoCertificate => {
-            "it wants a certificate, and none was shown".into()
+            "it requires a client certificate, but none was presented".into()
         }
-        // The second is of an authority with the same name and another key.
+        // `DecryptError` indicates a CA with the same name but a different key.
         AlertDescription::UnknownCA | AlertDescription::DecryptError => {
-            "it does not trust the authority of our certificate".into()
+            "it does not trust the CA that issued our certificate".into()
         }
-        AlertDescription::CertificateExpired => "it says that our certificate has expired".into(),
+        AlertDescription::CertificateExpired => "it reports that our certificate has expired".into(),
         AlertDescription::BadCertificate
         | AlertDescription::CertificateUnknown
         | AlertDescription::UnsupportedCertificate
-        | AlertDescription::AccessDenied => "it refuses our certificate; its log says why".into(),
-        other => format!("it refuses: {other:?}"),
+        | AlertDescription::AccessDenied => "it rejected our certificate; see its log for the reason".into(),
+        other => format!("it rejected the handshake with the alert {other:?}"),
     }
 }
