@@ -1,4 +1,5 @@
-//! Targets were told of alarms. What is not written here is told again by whoever leads next.
+//! Records which targets were notified of which alarms. The next leader resends every notification that is
+//! not recorded here.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;

@@ -1,5 +1,8 @@
-//! Lines that user code wrote: BIZ. Only the current execution of a run may write, each line once, up to a limit;
-//! what comes later, or was dropped on its way, is one line that says how many were dropped.
+//! Appends lines from user code to the job log (LTS log type BIZ).
+//!
+//! Only the current execution of a run may write. Each line is stored once, up to a byte limit per execution.
+//! Lines that exceed the limit or were lost in transit are summarized by a single line that holds their
+//! count.
 
 use crate::domain::{BizLogLine, RunId};
 use crate::machine::base::BaseError;
@@ -27,14 +30,15 @@ fn append(
     lines: &ExecutionLines,
 ) -> Result<(), BaseError> {
     let known = usize::try_from(live.log_lines.saturating_sub(lines.first)).unwrap_or(usize::MAX);
-    // Lines that were dropped on their way keep their numbers: later ones are known when they come again, and the gap is
-    // told. Numbers begin with 1.
+    // Lines that were lost in transit keep their numbers. A resent line is therefore recognized by its
+    // number, and a gap in the numbers is reported as dropped lines. Numbering starts at 1.
     let mut dropped = lines.first.saturating_sub(live.log_lines.max(1));
     live.log_lines = live.log_lines.max(lines.first);
     let limit = change.limits().biz_log_bytes_max;
     let mut written = Lines::about(run);
     for line in lines.lines.iter().skip(known) {
-        // An empty line costs its end: a loop that writes nothing must come to the limit too.
+        // The line terminator counts as one byte, so that a loop that writes empty lines also reaches the
+        // limit.
         let bytes = u32::try_from(line.text.len()).unwrap_or(u32::MAX).saturating_add(1);
         live.log_lines = live.log_lines.saturating_add(1);
         if live.log_bytes.saturating_add(bytes) > limit {
@@ -54,7 +58,8 @@ fn append(
             Some(_) | None => written.add(change, row),
         };
         live.log_dropped = Some((line, all));
-        // Rare, so that lines that are kept cost no more for it.
+        // The counter is updated only in this rare case, so that storing lines does not also cost a write of
+        // the group's row.
         change.count(&live.node_group, |group| {
             group.log_lines_dropped = group.log_lines_dropped.saturating_add(dropped);
         })?;

@@ -1,4 +1,4 @@
-//! An act that comes with who wants it does what it does without, and is written into the audit.
+//! Applies the wrapped command unchanged, then writes an audit record with the caller's identity.
 
 use crate::machine::audit::Before;
 use crate::machine::base::BaseError;

@@ -1,8 +1,9 @@
-//! LTS's cancel, with an exact answer.
+//! Cancels a job, like LTS's cancel, and reports exactly how far the job had progressed.
 //!
-//! CANCELLED promises that nothing of the job was or will be dispatched from now on. What executes, or was executed and
-//! waits for its retry, is CANCEL_REQUESTED: it is asked to stop and gets no further attempt. An instant that is due and has
-//! not ripened gets its fate first, so that none ends with its job unseen.
+//! CANCELLED guarantees that no active run of the job was dispatched and that none will be. If a run is
+//! executing or waits for a retry, the result is CANCEL_REQUESTED: the execution is asked to stop and the run
+//! gets no further attempt. Occurrences that are due but not yet settled are settled first, so that each of
+//! them appears in the run history.
 
 use crate::domain::{JobId, RunId};
 use crate::machine::apply::{on_job, request};
@@ -50,7 +51,7 @@ fn cancel_job(change: &mut Change<'_>, job: JobId, cancel: &Cancel) -> Result<Ca
     Ok(if touched { CancelAnswer::CancelRequested(job) } else { CancelAnswer::Cancelled(job) })
 }
 
-/// Ends what lives of a job of which nothing executes.
+/// Cancels the schedule and all active runs of a job. None of its runs may be executing.
 pub(super) fn stop(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
     stop_rhythm(change, job)?;
     for (run, live) in change.live_runs(job)? {
@@ -59,7 +60,7 @@ pub(super) fn stop(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError>
     end_if_idle(change, job)
 }
 
-/// No instant of the job comes any more.
+/// Stops the job's recurrence, so that it has no further occurrences.
 fn stop_rhythm(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
     let Some(row) = change.periodic(job)? else { return Ok(()) };
     change.put_periodic(
@@ -79,7 +80,7 @@ fn cancel_run(change: &mut Change<'_>, run: RunId, live: &LiveRun) -> Result<(),
     }
 }
 
-/// A periodic job between its instants has no run whose end would end it.
+/// Ends a periodic job that has no active run. Normally the end of the last run does this.
 fn end_if_idle(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
     match change.periodic(job)? {
         Some(row) if row.live == 0 => end::settle_or_end(change, job, PeriodicRow::clone(&row)),

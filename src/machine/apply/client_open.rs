@@ -1,4 +1,5 @@
-//! A JobClient process starts a session, in which its requests are numbered.
+//! Opens a session for a JobClient process. Requests within a session carry sequence numbers for
+//! deduplication.
 
 use crate::domain::ClientId;
 use crate::machine::apply::request;
@@ -8,7 +9,7 @@ use crate::machine::command::ClientOpen;
 use crate::machine::reply::Reply;
 use crate::machine::row::ClientRow;
 
-/// Not idempotent: a resend opens another session, and the unused one expires.
+/// Not idempotent: a resent command opens another session, and the unused session eventually expires.
 pub(super) fn apply(change: &mut Change<'_>, _open: &ClientOpen) -> Result<Reply, BaseError> {
     let client = ClientId(change.new_id());
     change.put_client(client, ClientRow { high: 0, last_used: request::minute(change.now()) })?;

@@ -1,6 +1,8 @@
-//! Results of executions: FINISHED. A result counts if its execution is the run's current one; sent again because its
-//! acknowledgement was lost, it gets the same answer; any other is stale, is acknowledged all the same, and changes
-//! nothing but the job log.
+//! Applies the results of executions (LTS log type FINISHED).
+//!
+//! A result is accepted if it belongs to the run's current execution. A result that is resent because its
+//! acknowledgement was lost gets the same reply again. Any other result is stale: it is acknowledged and
+//! recorded in the job log, but does not change the run.
 
 use std::sync::Arc;
 
@@ -34,7 +36,8 @@ fn one(change: &mut Change<'_>, result: &Completion) -> Result<CompleteAnswer, B
         Some((run, _)) => change.live(run)?.map(|live| (run, live)),
         None => None,
     };
-    // The index shows the state before this command: the same result twice in one batch is stale the second time.
+    // The index shows the state before this command, so check the row too: a batch may contain the same
+    // result twice.
     let current = current.filter(|(_, live)| live.execution().is_some_and(|(id, _)| id == result.execution));
     let by_run = planted::is(Bug::CompleteByRun) && current.is_none();
     let current = if by_run { executing(change, result.run)? } else { current };
@@ -53,7 +56,7 @@ fn one(change: &mut Change<'_>, result: &Completion) -> Result<CompleteAnswer, B
     Ok(CompleteAnswer::Accepted)
 }
 
-/// Whatever execution of the run is the current one: only for [`Bug::CompleteByRun`].
+/// Returns the run if it is executing, regardless of which execution. Used only by [`Bug::CompleteByRun`].
 fn executing(change: &Change<'_>, run: RunId) -> Result<Option<(RunId, Arc<LiveRun>)>, BaseError> {
     Ok(change.live(run)?.filter(|live| live.execution().is_some()).map(|live| (run, live)))
 }
@@ -83,7 +86,8 @@ fn retry_or_end(
         None if live.superseded => return end_with(change, run, live, Fate::Failed, result),
         None => {}
     }
-    // An update that came meanwhile decides whether there is a retry, and the retry runs what it says.
+    // The newest revision decides whether and when to retry, even if the job was updated during this
+    // execution.
     let Some(job) = change.job(run.job)? else { return end_with(change, run, live, Fate::Dead, result) };
     let spec = Arc::clone(&job.spec);
     if live.retries >= spec.retry.retries_max {
@@ -111,7 +115,7 @@ fn retry_or_end(
     change.put_live(run, live)
 }
 
-/// LTS's rule: a next cycle that is due before the retry takes its place.
+/// Implements LTS's rule that a retry is dropped if the job's next occurrence is due no later than the retry.
 fn next_cycle_comes_first(
     change: &Change<'_>,
     run: RunId,
@@ -125,9 +129,10 @@ fn next_cycle_comes_first(
     Ok(next.is_some_and(|next| next <= until))
 }
 
+/// Handles a result that does not belong to a current execution: it is either a duplicate or stale.
 fn late(change: &mut Change<'_>, result: &Completion) -> Result<CompleteAnswer, BaseError> {
     if change.job(result.run.job)?.is_none() {
-        // Forgotten or deleted, though rows of it may be left.
+        // The job was purged or deleted, although some of its rows may still exist.
         return Ok(CompleteAnswer::Stale);
     }
     if let Some(live) = change.live(result.run)?
@@ -154,13 +159,14 @@ fn late(change: &mut Change<'_>, result: &Completion) -> Result<CompleteAnswer, 
     Ok(CompleteAnswer::Stale)
 }
 
-/// Which attempt this result ended when it came before.
+/// Returns the index of the attempt that an earlier delivery of this result ended.
 fn recorded(attempts: &[Attempt], result: &Completion) -> Option<usize> {
     let end = AttemptEnd::Completed(result.outcome.action);
     attempts.iter().position(|attempt| attempt.execution == result.execution && attempt.end == end)
 }
 
-/// Only beside a run that is known: what is written down for another one would never be forgotten.
+/// Logs a stale result, but only for a known run: retention cleanup would never find a line about an unknown
+/// run.
 fn write_down_stale(change: &mut Change<'_>, result: &Completion) -> Result<(), BaseError> {
     if change.live(result.run)?.is_none() && change.ledger(result.run)?.is_none() {
         return Ok(());

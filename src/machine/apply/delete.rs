@@ -1,5 +1,6 @@
-//! Forgets a job with its history: at once for whoever asks, its rows in bounded steps by `Expire`. What waits is
-//! cancelled first; what executes must have ended.
+//! Deletes a job and its history. The job disappears from queries at once, and later `Expire` commands remove
+//! its rows in bounded batches. Waiting runs are cancelled first. A job with an executing run cannot be
+//! deleted.
 
 use std::sync::Arc;
 
@@ -30,13 +31,14 @@ fn delete(change: &mut Change<'_>, id: JobId, job: Arc<JobRow>) -> Result<ActAns
     let job = change.job(id)?.unwrap_or(job);
     end::unmark_end(change, id, &job)?;
     forget(change, id, &job)?;
-    // Whoever waits for the job looks again; the next `Expire` need not wait for its time.
+    // Wake the callers that wait for this job, and start the next `Expire` without the usual delay.
     change.effect(Effect::Finished(RunId::of_whole(id)));
     change.effect(Effect::MoreToExpire);
     Ok(ActAnswer::Deleted(id))
 }
 
-/// The job is unknown from now on, and its key is free; nothing of it may be live.
+/// Removes the job row, frees the task key and marks the remaining rows for cleanup. The job must have no
+/// active run.
 fn forget(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
     let key = change.task_key(&job.spec.node_group, &job.spec.task_id)?;
     if key == Some(id) {

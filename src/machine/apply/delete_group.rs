@@ -1,5 +1,5 @@
-//! An operator deletes a node group. LTS dropped its waiting jobs with it (E5); here it is refused while anything of it
-//! lives, is kept or is online.
+//! Deletes a node group. LTS also dropped the group's waiting jobs. Raftsman instead rejects the command
+//! while the group has jobs, retained runs or online TaskTrackers.
 
 use crate::domain::Identity;
 use crate::machine::base::BaseError;

@@ -1,6 +1,8 @@
-//! Starts ready runs on a session: SENT. The machine decides; the leader only asks.
+//! Starts ready runs on a TaskTracker session (LTS log type SENT). The leader only requests a dispatch; the
+//! state machine chooses the runs.
 //!
-//! Whatever the leader believed, a session never gets more than its free slots, and never a kind that it does not take.
+//! Even if the leader's view was outdated, a session never gets more runs than it has free slots, or a kind
+//! that it does not accept.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -48,7 +50,8 @@ pub(super) fn apply(
     Ok(Reply::Dispatched(Dispatched { session, pushes }))
 }
 
-/// The first `want` ready runs of the kinds that the TaskTracker takes, by priority, due, id.
+/// Returns the first `want` ready runs of the kinds that the TaskTracker accepts, ordered by priority, due
+/// time and id.
 fn heads(ready: &ReadyGroup, tracker: &TrackerRow, want: usize, only: Option<RunClass>) -> Vec<RunId> {
     let takes = |kind| tracker.kinds.is_empty() || tracker.kinds.contains(kind);
     let mut kinds: Vec<_> =

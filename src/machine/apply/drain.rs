@@ -1,6 +1,6 @@
-//! An operator drains a TaskTracker: it gets nothing new, through all its reconnects and starts, until it is undrained.
-//! What it executes goes on. An offline one may be drained as well, so that it stays empty when it comes back; only one
-//! that is online can be told to leave.
+//! Drains a TaskTracker: it gets no new runs until it is undrained, even after it reconnects or restarts. Its
+//! current executions continue. An offline TaskTracker can be drained too, so that it stays idle when it
+//! returns, but only an online one can be asked to exit.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
@@ -9,7 +9,7 @@ use crate::machine::effect::Effect;
 use crate::machine::reply::{Refusal, Reply};
 use crate::machine::row::{Drained, Hold, TrackerRow};
 
-/// A second drain keeps who drained first, and may still say leave.
+/// A second drain keeps the first operator's name and reason, but can add the request to exit.
 pub(super) fn apply(change: &mut Change<'_>, drain: &Drain) -> Result<Reply, BaseError> {
     let (group, who) = (&drain.node_group, &drain.identity);
     let Some(row) = change.tracker(group, who)? else {

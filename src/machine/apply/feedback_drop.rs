@@ -1,4 +1,5 @@
-//! An operator gives feedback up: it is forgotten unheard, and counted as discarded.
+//! Discards feedback at an operator's request. The feedback is deleted without being delivered, and counted
+//! as discarded.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;

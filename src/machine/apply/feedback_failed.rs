@@ -1,5 +1,6 @@
-//! A JobClient's handler failed: it is told again, after a time that doubles up to a bound, and in the end it is a dead
-//! letter that waits for an operator. Each has a time of its own, so one that always fails delays no other.
+//! Records that a JobClient's feedback handler failed. The feedback is redelivered with capped exponential
+//! backoff. After the last attempt it becomes a dead letter and waits for an operator. Each item has its own
+//! retry time, so an item that always fails does not delay the others.
 
 use crate::domain::{Millis, NodeGroup};
 use crate::machine::base::BaseError;
@@ -34,7 +35,7 @@ fn one(change: &mut Change<'_>, group: &NodeGroup, failure: &FeedbackFailure) ->
     change.count_feedback(group, |counts| counts.failed += 1)?;
     if row.tries < tries_max {
         row.state = FeedbackState::Pending { next_try: change.now() + delay(row.tries) };
-        // The leader looks when the next one is due.
+        // The effect makes the leader check when the next delivery is due.
         change.effect(Effect::Feedback(group.clone()));
         return change.put_feedback(group, failure.run, row);
     }
@@ -52,7 +53,7 @@ fn one(change: &mut Change<'_>, group: &NodeGroup, failure: &FeedbackFailure) ->
     Ok(())
 }
 
-/// How long it waits after so many failed tries.
+/// Returns the backoff after `tries` failed deliveries.
 fn delay(tries: u32) -> Millis {
     if planted::is(Bug::FailedFeedbackRestsForEver) {
         return Millis::new(u64::from(u32::MAX));
@@ -61,7 +62,7 @@ fn delay(tries: u32) -> Millis {
     Millis::new(doubled).min(FEEDBACK_DELAY_MAX)
 }
 
-/// The beginning of a text, as much as is kept.
+/// Truncates an error message to the stored length, at a character boundary.
 fn cut(error: &str) -> &str {
     let longest = error.len().min(HANDLER_ERROR_BYTES_MAX);
     let end = (0..=longest).rev().find(|at| error.is_char_boundary(*at)).unwrap_or(0);

@@ -1,4 +1,5 @@
-//! A JobClient's handler succeeded: what it heard is forgotten. What is not there was heard before, or given up.
+//! Deletes feedback that a JobClient has acknowledged. Missing items are ignored: they were already
+//! acknowledged or discarded.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;

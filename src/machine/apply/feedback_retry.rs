@@ -1,4 +1,5 @@
-//! An operator wants feedback told now: dead letters wait again, with all their tries. What finds no room stays dead.
+//! Redelivers feedback now, at an operator's request. Dead letters become pending again with a reset attempt
+//! count. They remain dead letters if the pending list is full.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;

@@ -1,6 +1,7 @@
 //! Applies the wrapped command only if the jobs that it reaches are within the caller's scope.
 //!
-//! A denial changes nothing and is not remembered, so the same request can succeed later with another token.
+//! A denial changes nothing and is not stored for deduplication, so the same request can succeed later with
+//! another token.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;

@@ -1,4 +1,4 @@
-//! The match: each command goes to the file that has its name. Nothing else lives here.
+//! Routes each command to the module that is named after it.
 
 mod alarms_told;
 mod biz_log;
@@ -49,7 +49,7 @@ use super::change::Change;
 use super::command::Command;
 use super::reply::Reply;
 
-/// What becomes of one command. Only storage can fail; a refusal is a reply.
+/// Applies one command. Only a storage failure is an error; a rejection is an ordinary reply.
 pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError> {
     match command {
         Command::ClientOpen(open) => client_open::apply(change, open),
@@ -58,10 +58,10 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::Terminate(terminate) => terminate::apply(change, terminate),
         Command::Retry(retry) => retry::apply(change, retry),
         Command::Dismiss(dismiss) => dismiss::apply(change, dismiss),
-        Command::Suspend(act) => suspend::apply(change, act),
-        Command::Resume(act) => resume::apply(change, act),
-        Command::Trigger(act) => trigger::apply(change, act),
-        Command::Delete(act) => delete::apply(change, act),
+        Command::Suspend(operation) => suspend::apply(change, operation),
+        Command::Resume(operation) => resume::apply(change, operation),
+        Command::Trigger(operation) => trigger::apply(change, operation),
+        Command::Delete(operation) => delete::apply(change, operation),
         Command::Update(update) => update::apply(change, update),
         Command::TrackerOnline(online) => tracker_online::apply(change, online),
         Command::TrackerOffline(offline) => tracker_offline::apply(change, offline),
@@ -95,7 +95,8 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::SetToken(set) => set_token::apply(change, set),
         Command::Guarded(guarded) => guarded::apply(change, guarded),
         Command::By(by) => by::apply(change, by),
-        // What it tells of is done; the audit has it by its actor.
+        // A note describes an operation that has already happened. Its `Audited` wrapper writes the audit
+        // record.
         Command::Note(_) => Ok(Reply::Done),
     }
 }

@@ -1,4 +1,4 @@
-//! What the acts on one job have in common: which job is meant, and what keeps them from being done.
+//! Lookups and precondition checks that the commands on a single job share.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use crate::machine::key::Key;
 use crate::machine::reply::{ActAnswer, Refusal};
 use crate::machine::row::{Answer, Fate, JobRow, Rhythm, Row, Stop};
 
-/// The job that is meant, or why the act cannot be done.
+/// The target job, or the response that explains why the command cannot be applied.
 pub(super) type Found = Result<(JobId, Arc<JobRow>), Answer>;
 
-/// The job by its id, or the one that has, or last had, its key.
+/// Resolves a job reference. A task key resolves to the job that holds it or held it last.
 pub(super) fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
     match job {
         JobRef::Id(job) => Ok(Some(*job)),
@@ -21,7 +21,7 @@ pub(super) fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, B
     }
 }
 
-/// The last dead run of a job. The command must not have written anything yet.
+/// Returns the last dead run of a job. The command must not have written anything yet.
 pub(super) fn last_dead_run(change: &Change<'_>, job: &JobRef) -> Result<Result<RunId, Refusal>, BaseError> {
     let Some(id) = find(change, job)? else { return Ok(Err(Refusal::UnknownJob)) };
     if change.job(id)?.is_none() {
@@ -30,7 +30,7 @@ pub(super) fn last_dead_run(change: &Change<'_>, job: &JobRef) -> Result<Result<
     Ok(change.rows_before().last_dead_run(id)?.ok_or(Refusal::NoDeadRun(id)))
 }
 
-/// The job that the act is about, if it is known and has the expected revision.
+/// Returns the command's target job if it exists and has the expected revision.
 pub(super) fn expected(change: &Change<'_>, act: &OnJob) -> Result<Found, BaseError> {
     let Some(id) = find(change, &act.job)? else { return Ok(Err(ActAnswer::NotFound.into())) };
     let Some(job) = change.job(id)? else { return Ok(Err(ActAnswer::NotFound.into())) };
@@ -41,7 +41,7 @@ pub(super) fn expected(change: &Change<'_>, act: &OnJob) -> Result<Found, BaseEr
     Ok(Ok((id, job)))
 }
 
-/// Whether the job was cancelled and something of it executes still.
+/// Whether the job was cancelled but still has an executing run.
 pub(super) fn is_being_cancelled(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
     if let Some(row) = change.periodic(id)? {
         return Ok(matches!(row.rhythm, Rhythm::Stopped { restart: false }));
@@ -49,11 +49,12 @@ pub(super) fn is_being_cancelled(change: &Change<'_>, id: JobId) -> Result<bool,
     Ok(change.live_runs(id)?.iter().any(|(_, live)| live.stop == Some(Stop::Cancel)))
 }
 
-/// How the job's last run ended.
+/// Returns the final state of the job's last run.
 pub(super) fn last_fate(change: &Change<'_>, job: JobId) -> Result<Fate, BaseError> {
     let number = change.job(job)?.map_or(0, |row| row.next_number.saturating_sub(1));
     let last = first_ended_from(change, RunId { job, number })?;
-    // Runs that overlap are forgotten in the order in which they ended, so an earlier one may be left.
+    // Runs are purged in the order in which they ended. If runs overlapped, an earlier run can therefore
+    // outlast the last one.
     let left = if last.is_none() { first_ended_from(change, RunId { job, number: 0 })? } else { last };
     Ok(left.unwrap_or(Fate::Cancelled))
 }

@@ -1,4 +1,5 @@
-//! An act without a key of its own is done once: its request id is remembered with its first answer, like a submit's.
+//! Deduplicates a command that has no request key of its own. As for a submit, the request id is stored with
+//! the first response.
 
 use super::request;
 use crate::machine::base::BaseError;
@@ -12,7 +13,7 @@ pub(super) fn apply(change: &mut Change<'_>, once: &Once) -> Result<Reply, BaseE
     request::once(change, &key, |change| Ok(answer(super::apply(change, &once.act)?)))
 }
 
-/// What is remembered of the acts that can be carried.
+/// Converts the reply of a wrapped command to the response that is stored for retries.
 fn answer(reply: Reply) -> Answer {
     match reply {
         Reply::Switched(changed) => Answer::Switched(changed),

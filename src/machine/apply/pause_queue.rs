@@ -1,8 +1,9 @@
-//! An operator pauses a node group: what is ready gathers, what is due still ripens, what executes goes on.
+//! Pauses a node group. Running jobs continue. Runs still become ready when they are due, but none is
+//! dispatched.
 //!
-//! A pause is no misfire: an instant that ripens in time runs after it, however long it lasts. Start deadlines count on,
-//! and an instant of a job that relies on its previous cycle is skipped while an earlier one waits. A group that nobody
-//! knows may be paused before its first job comes.
+//! A pause does not cause misfires: an occurrence that became ready on time runs after the pause, however
+//! long the pause lasts. Start deadlines still apply, and a job that relies on its previous cycle skips an
+//! occurrence while an earlier run waits. An unknown group can be paused before its first job is submitted.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
@@ -10,7 +11,7 @@ use crate::machine::command::PauseQueue;
 use crate::machine::reply::Reply;
 use crate::machine::row::Hold;
 
-/// A second pause changes nothing: who paused first stays to be asked.
+/// A second pause changes nothing, so the record keeps the operator who paused the group first.
 pub(super) fn apply(change: &mut Change<'_>, pause: &PauseQueue) -> Result<Reply, BaseError> {
     if change.paused(&pause.node_group)?.is_some() {
         return Ok(Reply::Switched(false));

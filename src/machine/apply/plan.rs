@@ -1,5 +1,6 @@
-//! The leader's calendar brings the next instants of cron jobs. A plan about anything but the tables' newest state is
-//! refused: no gap, no duplicate, no double plan, and nothing skipped that is not a misfire.
+//! Stores the next occurrences of cron jobs, which the leader's calendar computed. A plan that is not based
+//! on the current state of the tables is rejected. This rules out gaps, duplicate occurrences, applying a
+//! plan twice, and skipping an occurrence that did not misfire.
 
 use std::sync::Arc;
 
@@ -13,7 +14,8 @@ use crate::machine::reply::{Refusal, Reply};
 use crate::machine::row::{PeriodicRow, Rhythm, SkipReason};
 use crate::planted::{self, Bug};
 
-/// Refused if any of its jobs was: the leader then looks again at all that need a plan.
+/// Returns a rejection if the plan of any job was rejected. The leader then rechecks all jobs that need a
+/// plan.
 pub(super) fn apply(change: &mut Change<'_>, plan: &Plan) -> Result<Reply, BaseError> {
     let mut refused = None;
     for job in &plan.jobs {
@@ -65,7 +67,8 @@ fn is_plannable(row: &PeriodicRow) -> bool {
     matches!(row.rhythm, Rhythm::Planned { ended: false, .. })
 }
 
-/// Strictly increasing after `after`: what fell due while the job was suspended, what was missed, what comes.
+/// Checks that the times increase strictly from `after`: first the occurrences during the suspension, then
+/// the misfired ones, then the upcoming ones.
 fn is_in_order(plan: &JobPlan) -> bool {
     let is_range = |range: SkippedRange| range.first <= range.last && range.count > 0;
     let suspended_holds = plan.suspended.is_none_or(|range| {

@@ -1,4 +1,4 @@
-//! The feature level rises, on all replicas at the same entry.
+//! Raises the feature level. All replicas switch at the same log entry.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
@@ -6,7 +6,8 @@ use crate::machine::command::RaiseLevel;
 use crate::machine::level::NEWEST;
 use crate::machine::reply::Reply;
 
-/// A level that this release does not know stops the node: going on would make it another replica than the others.
+/// A level that this release does not support stops the node, because its state would otherwise diverge from
+/// the other replicas.
 pub(super) fn apply(change: &mut Change<'_>, raise: &RaiseLevel) -> Result<Reply, BaseError> {
     if raise.to > NEWEST {
         return Err(BaseError::Level { is: raise.to });

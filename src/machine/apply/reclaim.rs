@@ -1,4 +1,4 @@
-//! Executions that nobody works on any more are taken back.
+//! Reclaims executions that their TaskTrackers have lost or failed to stop.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;

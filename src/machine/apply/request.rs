@@ -1,8 +1,8 @@
-//! Idempotency: the first answer to a request is the answer to all its retries.
+//! Idempotency: every retry of a request gets the response to the first attempt.
 //!
-//! By client session: answers of the last 1,024 sequence numbers are kept, and a number below that window is refused
-//! as unknown rather than executed again. By request id: answers are kept for the request window. What comes under the same
-//! key and asks for something else is refused.
+//! For a client session, the responses to the last 1,024 sequence numbers are retained. An older number is
+//! rejected rather than executed again, because its result is unknown. For a request id, the response is
+//! retained for the request window. A different request that reuses a key is rejected.
 
 use crate::domain::{ClientId, Millis, Timestamp};
 use crate::machine::base::BaseError;
@@ -14,10 +14,10 @@ use crate::machine::reply::{Refusal, Reply};
 use crate::machine::row::{Answer, AnswerRow, ClientRow, RequestRow, Row};
 use crate::machine::rows::Rows;
 
-/// How coarsely the last use of a client session is written down.
+/// The granularity with which the last use of a client session is recorded.
 const LAST_USED_STEP: Millis = Millis::from_secs(60);
 
-/// The first answer, if it was one to the same request.
+/// Replays the stored response if the fingerprints match, and rejects the request otherwise.
 fn again(first: Answer, asked: Fingerprint, asks: Fingerprint) -> Reply {
     if asked == asks {
         Reply::Again(Box::new(first.into()))
@@ -27,10 +27,11 @@ fn again(first: Answer, asked: Fingerprint, asks: Fingerprint) -> Reply {
 }
 
 impl Rows<'_> {
-    /// The reply that a retry with this key gets, if the request was applied and is still remembered.
+    /// Returns the reply for a retry with this key, if the request was applied and its response is still
+    /// retained.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the base store cannot be read.
     pub fn first_reply(&self, request: &RequestKey) -> Result<Option<Reply>, BaseError> {
         let (key, asks) = match request {
             RequestKey::None => return Ok(None),
@@ -45,7 +46,7 @@ impl Rows<'_> {
     }
 }
 
-/// Answers a request that was seen before, else executes it and remembers its answer.
+/// Replays the response to a duplicate request. Executes a new request and stores its response.
 pub(super) fn once(
     change: &mut Change<'_>,
     request: &RequestKey,
@@ -81,7 +82,7 @@ fn by_session(
 ) -> Result<Reply, BaseError> {
     let Numbered { client, sequence, asks } = request;
     let Some(row) = change.client(client)? else { return Ok(Reply::Refused(Refusal::UnknownClient(client))) };
-    // Above the highest number nothing was asked yet, so there is nothing to look for.
+    // A sequence number above the highest one seen cannot be a retry, so the lookup is skipped.
     if sequence <= row.high
         && let Some(known) = change.answer(client, sequence)?
     {
@@ -101,7 +102,8 @@ fn by_session(
     Ok(answer.into())
 }
 
-/// Drops the answers that leave the window; at most a window of them, however far the number jumps.
+/// Deletes the responses that fall out of the window. It deletes at most one window, however far the sequence
+/// number jumps.
 fn forget(change: &mut Change<'_>, client: ClientId, from: u64, to: u64) -> Result<(), BaseError> {
     let first = from.saturating_add(1).saturating_sub(CLIENT_WINDOW);
     let last = to.saturating_add(1).saturating_sub(CLIENT_WINDOW).min(first.saturating_add(CLIENT_WINDOW));

@@ -1,5 +1,6 @@
-//! A suspended job goes on from now. A held run goes on where it was; the instants that fell due meanwhile are skipped
-//! as one range with its count: a grid counts them here, those of a cron come with the leader's next plan.
+//! Resumes a suspended job. A suspended run returns to its previous state. The occurrences that fell due
+//! during the suspension are skipped and recorded as one range with a count. For a repeat job they are
+//! counted here; for a cron job the leader's next plan reports them.
 
 use crate::domain::{JobId, JobSpec};
 use crate::machine::apply::{on_job, request};

@@ -1,4 +1,4 @@
-//! The pause of a node group is over: what gathered is dispatched in the usual order.
+//! Resumes a paused node group. The runs that accumulated are dispatched in the usual order.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;

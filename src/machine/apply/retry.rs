@@ -1,7 +1,8 @@
-//! Runs a finished run again by hand: a new run of the same job, due now, with the newest revision.
+//! Retries a finished run manually. The retry is a new run of the same job that is due now and uses the
+//! newest revision.
 //!
-//! From feature level 7 on the new run keeps the planned time, and only the retry of a named run repeats a run that was
-//! already retried or dismissed.
+//! From feature level 7 on, the new run keeps the original's scheduled time, and only `RetryOf::Run` repeats
+//! a run that was already retried or dismissed.
 
 use crate::domain::{JobId, RunId};
 use crate::machine::Resolution;
@@ -71,7 +72,8 @@ fn again(change: &mut Change<'_>, run: RunId, retry: &Retry) -> Retried {
     Ok(made)
 }
 
-/// A one-shot job has at most one live run; a periodic one may have one by hand beside its instants.
+/// Whether the job can take another run. A one-shot job has at most one active run, whereas a periodic job
+/// can have manual runs in addition to its scheduled ones.
 fn is_between_runs(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
     Ok(change.periodic(id)?.is_some() || !is_alive(change, id)?)
 }

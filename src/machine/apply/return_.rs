@@ -1,5 +1,6 @@
-//! A TaskTracker gives an execution back: the run is ready again. A push that it could not take was no attempt; what had
-//! begun was one, so that a later cancel does not say that nothing was dispatched.
+//! Handles executions that a TaskTracker returns: their runs become ready again. A push that the TaskTracker
+//! could not accept does not count as an attempt. An execution that had started does count, so that a later
+//! cancel does not report that nothing was dispatched.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;

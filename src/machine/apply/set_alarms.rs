@@ -1,5 +1,6 @@
-//! Alarms begin, go on and end. A rule has a bounded number of subjects: a new one takes the place of the one that
-//! recovered longest ago, and finds none while all of them are raised.
+//! Raises, updates and recovers alarms. Each rule has a bounded number of subjects. At the limit, a new
+//! subject evicts the one that recovered longest ago, and is ignored if the alarms of all subjects are still
+//! raised.
 
 use crate::domain::{AlarmId, AlarmRule, AlarmSubject};
 use crate::machine::alarm::{AlarmReading, AlarmRow};

@@ -1,11 +1,11 @@
-//! The replicated limits change, for all replicas at the same index.
+//! Changes the cluster limits. All replicas switch at the same log entry.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::SetLimits;
 use crate::machine::reply::{Refusal, Reply};
 
-#[expect(clippy::unnecessary_wraps, reason = "every command has the same shape")]
+#[expect(clippy::unnecessary_wraps, reason = "all command handlers have the same signature")]
 pub(super) fn apply(change: &mut Change<'_>, set: &SetLimits) -> Result<Reply, BaseError> {
     if let Err(wrong) = set.limits.check() {
         return Ok(Reply::Refused(Refusal::from(wrong)));

@@ -1,4 +1,4 @@
-//! How many executions a TaskTracker runs at a time, as an operator wants it. A smaller number takes back nothing: it takes
+//! Overrides a TaskTracker's concurrency. Lowering it does not reclaim any execution; the new value takes
 //! effect as executions end.
 
 use crate::machine::base::BaseError;
@@ -9,7 +9,7 @@ use crate::machine::limits::CAPACITY_MAX;
 use crate::machine::reply::{Refusal, Reply};
 use crate::machine::row::TrackerRow;
 
-/// A number beyond the bounds, which the edges check, becomes the nearest one within.
+/// The API validates the value. A value that is out of range nevertheless is clamped.
 pub(super) fn apply(change: &mut Change<'_>, set: &SetSlots) -> Result<Reply, BaseError> {
     let (group, who) = (&set.node_group, &set.identity);
     let Some(row) = change.tracker(group, who)? else {

@@ -1,4 +1,5 @@
-//! A token is made, shown or revoked. A revoked one is gone: whoever shows it is a stranger from this entry on.
+//! Creates or revokes an API token, or records its use. Revoking deletes the token, so it stops
+//! authenticating at this log entry.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
@@ -7,7 +8,7 @@ use crate::machine::reply::Reply;
 use crate::machine::row::Row;
 use crate::machine::token::{SetToken, TokenRow};
 
-/// The answer says whether anything changed.
+/// The reply reports whether anything changed.
 pub(super) fn apply(change: &mut Change<'_>, set: &SetToken) -> Result<Reply, BaseError> {
     let (SetToken::Create(id, _) | SetToken::Revoke(id) | SetToken::Used(id)) = set;
     let (key, known) = (Key::Token(id.clone()), change.token(id)?);

@@ -1,4 +1,5 @@
-//! A silence begins, changes or ends. The alarm is raised and recovers as ever; only nobody is told.
+//! Starts, changes or ends a silence. A silenced alarm is still raised and recovers as usual, but sends no
+//! notifications.
 
 use crate::machine::alarm::SilenceRow;
 use crate::machine::base::BaseError;

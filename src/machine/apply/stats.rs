@@ -1,7 +1,8 @@
-//! Keeps what was told of a minute, a row each: of a node group, a TaskTracker, a JobTracker.
+//! Stores per-minute statistics: one row per minute for each node group, TaskTracker and JobTracker.
 //!
-//! What a group's counters grew by is found in the tables here and now, so it is exact whoever asked. What the same minute
-//! of a group is told twice, as when the leader changes within it, adds up; what a node tells twice of itself is the same.
+//! The increase of a group's counters is computed from the tables when the command is applied, so it is exact
+//! regardless of which leader proposed it. Two samples of a group for the same minute, as after a leader
+//! change, are added up. A node's second sample for the same minute replaces its first.
 
 use crate::domain::Timestamp;
 use crate::machine::base::BaseError;
@@ -32,7 +33,7 @@ pub(super) fn apply(change: &mut Change<'_>, stats: &Stats) -> Result<Reply, Bas
     Ok(Reply::Done)
 }
 
-/// A group without a row never had a job, and there is nothing to tell of it.
+/// Stores the sample of a node group. A group without a row never had a job, so its sample is ignored.
 fn group(change: &mut Change<'_>, sample: &GroupSample) -> Result<(), BaseError> {
     let (group, minute) = (&sample.node_group, ended(change));
     let Some(counts) = change.group_row(group)? else { return Ok(()) };
@@ -48,12 +49,13 @@ fn group(change: &mut Change<'_>, sample: &GroupSample) -> Result<(), BaseError>
     change.put_stats(Key::GroupStats(minute, group.clone()), Row::GroupStats(Box::new(row)))
 }
 
-/// The minute that ended last: what is told now is of it.
+/// Returns the last complete minute, to which the command's samples belong.
 fn ended(change: &Change<'_>) -> Timestamp {
     minute_of(change.now() - MINUTE)
 }
 
-/// A clock that is wrong by more than a minute makes no rows in the future, nor such as would be forgotten at once.
+/// Whether the sample's time is plausible. A TaskTracker with a wrong clock must not create rows more than a
+/// minute in the future, or rows that would be purged at once.
 fn is_of_now(change: &Change<'_>, sample: &TrackerSample) -> bool {
     let now = change.now();
     sample.minute <= now + MINUTE && sample.minute >= now - change.limits().stats_kept

@@ -1,4 +1,4 @@
-//! New jobs: RECEIVE. Each job of a batch gets an answer of its own.
+//! Accepts new jobs (LTS log type RECEIVE). Each job in a batch gets its own result.
 
 use std::sync::Arc;
 
@@ -20,7 +20,8 @@ pub(super) fn apply(change: &mut Change<'_>, submit: &Submit) -> Result<Reply, B
     request::once(change, &submit.request, |change| all(change, submit).map(Answer::Submitted))
 }
 
-/// One answer for each element of the request.
+/// Returns one result for each element of the request, including those that were rejected before the command
+/// was proposed.
 fn all(change: &mut Change<'_>, submit: &Submit) -> Result<Vec<SubmitAnswer>, BaseError> {
     let (mut jobs, mut refused) = (submit.jobs.iter(), submit.refused.iter().peekable());
     let mut answers = Vec::with_capacity(submit.jobs.len() + submit.refused.len());
@@ -76,7 +77,8 @@ fn one(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, Bas
     }
 }
 
-/// The job's revision, if it is periodic, is not being cancelled, and already has this specification.
+/// Returns the job's revision if the job is periodic, is not being cancelled, and already has this
+/// specification.
 fn unchanged_revision(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<Option<u32>, BaseError> {
     if change.feature_level() < EXTENSIONS || !spec.is_periodic() {
         return Ok(None);
@@ -109,7 +111,8 @@ fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, 
     Ok(SubmitAnswer::Accepted(job))
 }
 
-/// Instants that are due get their fate first, and the last of them may end the job.
+/// Settles the due occurrences of the existing job first. That can end the job, in which case the submission
+/// creates a new one.
 fn replace_or_accept(
     change: &mut Change<'_>,
     job: JobId,
@@ -122,7 +125,8 @@ fn replace_or_accept(
     }
 }
 
-/// The next revision takes over: what waits is superseded, what executes runs out.
+/// Replaces a job with its next revision. Waiting runs are superseded, and executing runs are allowed to
+/// finish.
 fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, BaseError> {
     let Some(old) = change.job(job)? else { return accept(change, spec) };
     let number = match change.periodic(job)? {
@@ -135,7 +139,7 @@ fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<S
     let starts_now = executing == 0 && !spec.is_periodic();
     let next_number = number + u64::from(starts_now);
     let updated = change.now();
-    // A suspended job stays so: only Resume revives it.
+    // A suspended job stays suspended. Only `Resume` reactivates it.
     let suspended = old.suspended.filter(|_| !planted::is(Bug::ReplaceRevives));
     change.put_job(
         job,
@@ -153,7 +157,7 @@ fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<S
     let (schedule_revision, live, suspended) = (revision, executing, suspended.is_some());
     let from = start::From { revision, schedule_revision, number, live, suspended };
     if executing > 0 && !spec.is_periodic() {
-        // A one-shot revision that came while older runs execute starts when they have ended.
+        // If runs of older revisions are still executing, a one-shot revision starts after they have ended.
         let rhythm = Rhythm::Stopped { restart: true };
         change.put_periodic(job, start::periodic(change.now(), spec, rhythm, from))?;
     } else if !planted::is(Bug::ReplaceStartsNothing) {
@@ -162,9 +166,11 @@ fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<S
     Ok(SubmitAnswer::Replaced(job, revision))
 }
 
-/// Ends what does not execute and marks what does; returns how many execute.
+/// Ends the runs that are not executing and marks the executing ones as superseded. Returns the number of
+/// executing runs.
 fn supersede(change: &mut Change<'_>, job: JobId, old: &JobRow) -> Result<u32, BaseError> {
-    // Nothing may end the job while it is replaced: as long as its periodic row is gone, a run's end ends nothing else.
+    // The job must not end while it is being replaced. Without the periodic row, ending a run does not end
+    // the job.
     change.delete(Key::Periodic(job))?;
     let mut executing = 0;
     for (run, live) in change.live_runs(job)? {

@@ -1,7 +1,9 @@
-//! What executes finishes; nothing else of the job is dispatched until it is resumed, neither a retry nor an instant.
+//! Suspends a job. Executing runs finish, but neither retries nor new occurrences are dispatched until the
+//! job is resumed.
 //!
-//! A one-shot job's run is held where it was. Of a periodic job no instant ripens; what fell due gets its fate first,
-//! and a run of it that does not execute ends, since its instant is over when the job goes on.
+//! The run of a one-shot job is suspended and later returns to its previous state. For a periodic job, the
+//! occurrences that are already due are settled first, and no further ones become due. Its runs that are not
+//! executing end, because their scheduled times will have passed when the job is resumed.
 
 use crate::domain::JobId;
 use crate::machine::apply::{on_job, request};
@@ -48,7 +50,7 @@ fn suspend(change: &mut Change<'_>, id: JobId, act: &OnJob) -> Result<ActAnswer,
     Ok(if is_alive(change, id)? { ActAnswer::Suspended(id) } else { ActAnswer::Ended(id) })
 }
 
-/// What was planned ahead is planned anew when the job is resumed.
+/// Discards the look-ahead of a cron job. The leader plans it again when the job is resumed.
 fn stop_planning(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let Some(row) = change.periodic(id)? else { return Ok(()) };
     let mut row = PeriodicRow { suspended: true, resumed: None, ..PeriodicRow::clone(&row) };

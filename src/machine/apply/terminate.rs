@@ -1,5 +1,5 @@
-//! Stops the execution of one run. The TaskTracker asks the user code, waits a grace, then kills; the run gets no
-//! further attempt. Later instants of its job are not touched.
+//! Stops the execution of one run. The TaskTracker asks the user code to stop, waits for a grace period, and
+//! then kills it. The run gets no further attempt. Later occurrences of the job are not affected.
 
 use crate::machine::apply::request;
 use crate::machine::base::BaseError;

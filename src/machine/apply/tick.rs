@@ -1,4 +1,6 @@
-//! Time passes: what may no longer start ends, then what is due ripens, a bounded number an entry. A `Tick` carries nothing but its entry's time.
+//! Advances time. First skips the ready runs whose start deadline has passed, then processes the runs and
+//! occurrences that are due. The work per command is bounded. A `Tick` has no payload; it uses the timestamp
+//! of its log entry.
 
 use crate::domain::{Millis, RunId};
 use crate::machine::base::BaseError;
@@ -36,7 +38,7 @@ pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
     Ok(Reply::Done)
 }
 
-/// Ready, and nobody took it in time.
+/// Skips a ready run that was not dispatched before its start deadline.
 fn give_up(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     let Some(live) = change.live(run)? else { return Ok(()) };
     end::without_a_start(change, run, LiveRun::clone(&live))

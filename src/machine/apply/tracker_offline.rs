@@ -1,4 +1,4 @@
-//! A TaskTracker is gone: it is remembered as offline, and what it executed is taken back.
+//! Marks a TaskTracker as offline and reclaims its executions.
 
 use super::tracker_online;
 use crate::machine::base::BaseError;

@@ -1,8 +1,9 @@
-//! A TaskTracker said hello: it gets its session, the same one for the same process start.
+//! Registers a TaskTracker and assigns its session. A process that reconnects while it is still online keeps
+//! its session.
 //!
-//! A new start of an identity takes over what the hello still owes; whatever else its earlier process ran is lost and
-//! reclaimed at once. That a second process with a live identity is refused is the leader's business: it knows which
-//! streams are open.
+//! When a TaskTracker restarts, the new session takes over the executions that its hello message lists. All
+//! other executions of the earlier process are lost and are reclaimed at once. Rejecting a second process
+//! with an identity that is in use is left to the leader, which tracks the open streams.
 
 use crate::domain::{Identity, NodeGroup, SessionId};
 use crate::machine::base::BaseError;
@@ -34,7 +35,8 @@ pub(super) fn apply(change: &mut Change<'_>, online: &TrackerOnline) -> Result<R
     let (start, state) = (online.start, TrackerState::Online);
     let (capacity, kinds) = (online.capacity, online.kinds.clone());
     let (drained, slots) = known.as_ref().map_or((None, None), |row| (row.drained.clone(), row.slots));
-    // Who was to leave has left; whoever starts anew stays, and gets nothing.
+    // A request to exit applies only to the process that received it. A restarted process stays online, but
+    // remains drained.
     let leave = same.is_some();
     let drained = drained.map(|drained| Drained { leave: drained.leave && leave, ..drained });
     let row = TrackerRow { session, start, state, since, capacity, kinds, drained, slots };
@@ -45,7 +47,8 @@ pub(super) fn apply(change: &mut Change<'_>, online: &TrackerOnline) -> Result<R
     Ok(Reply::Online(session))
 }
 
-/// A start that takes the place of one that is online ends that one: both are history.
+/// Writes the node history. A process that replaces an online one also produces an offline event for the old
+/// session.
 fn write_events(
     change: &mut Change<'_>,
     online: &TrackerOnline,

@@ -1,7 +1,7 @@
-//! Runs a job now, whatever its schedule says and whether or not it is suspended; its schedule stays as it is.
+//! Runs a job now, regardless of its schedule and even if it is suspended. The schedule does not change.
 //!
-//! A periodic job gets a run by hand beside its instants, a finished one as a retry would give it. A one-shot job has
-//! one run, so that one is taken to the head of the queue.
+//! A periodic job gets a manual run in addition to its scheduled ones. A finished job gets a new run, as for
+//! a manual retry. An active one-shot job has only one run, so that run is made ready now.
 
 use crate::domain::{JobId, RunId};
 use crate::machine::apply::{on_job, request};
@@ -57,7 +57,8 @@ fn new_run(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<Result<Ru
     by_hand::run(change, id, job, LiveExtension::default())
 }
 
-/// The only run of its job, or one of an older revision that the newest waits for.
+/// Triggers an existing run: the only run of a one-shot job, or a run of an older revision that blocks the
+/// newest one.
 fn one_shot(change: &mut Change<'_>, run: RunId, mut live: LiveRun) -> Result<ActAnswer, BaseError> {
     let now = change.now();
     match live.state {
@@ -68,7 +69,7 @@ fn one_shot(change: &mut Change<'_>, run: RunId, mut live: LiveRun) -> Result<Ac
     }
     live.state = LiveState::Ready { since: now };
     live.due = live.due.min(now);
-    // Who asks for it now does not want to hear that it is too late.
+    // The caller wants the run to start now, so its start deadline no longer applies.
     live.start_by = None;
     change.effect(Effect::Ready(live.node_group.clone()));
     change.put_live(run, live)?;

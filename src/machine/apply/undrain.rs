@@ -1,4 +1,5 @@
-//! A drained TaskTracker gets work again. One that was told to leave leaves all the same: it may have begun to.
+//! Lets a drained TaskTracker receive runs again. A TaskTracker that was asked to exit still exits, because
+//! its shutdown may have begun.
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;

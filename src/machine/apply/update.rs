@@ -1,9 +1,10 @@
-//! An update: the next revision of a live job, as one command. Everything that was not dispatched takes it in place.
+//! Updates an active job to its next revision in a single command. Runs that are not executing adopt the
+//! revision in place.
 //!
-//! What executes keeps the revision that it was dispatched with; whether it is tried again, and with what, is for the
-//! newest to say. A schedule that changes drops the look-ahead and goes on from now; one that does not is left alone, and
-//! so is a plan for it that is under way. Instants that are due are settled before, by the old revision. The job's type
-//! changes by a replacing submit only.
+//! An executing run keeps the revision with which it was dispatched, but the newest revision decides whether
+//! and how it is retried. A changed schedule discards the look-ahead and continues from the current time. An
+//! unchanged schedule is left alone, and a plan that is in flight for it stays valid. Occurrences that are
+//! already due are first settled under the old revision. Only a replacing submit can change the job type.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -67,12 +68,13 @@ fn one(
     Ok(UpdateAnswer::Updated(id, old.revision + 1))
 }
 
-/// The live job that has the task id in the group to which this one moves.
+/// Returns the other active job, if any, that holds the task id in the job's new node group.
 fn holder(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<Option<JobId>, BaseError> {
     Ok(alive::holder(change, &spec.node_group, &spec.task_id)?.filter(|holder| *holder != id))
 }
 
-/// What is due gets its fate by the old revision. A rhythm that goes on may still wait for the calendar, or for a resume.
+/// Settles the due occurrences under the old revision. If the schedule is unchanged, occurrences may keep
+/// waiting for the next plan or for a resume.
 fn settle(change: &mut Change<'_>, id: JobId, old: &JobRow, new: &JobSpec) -> Result<(), BaseError> {
     if old.spec.schedule == new.schedule {
         return instant::settle(change, id, usize::MAX).map(drop);
@@ -88,11 +90,12 @@ fn settle(change: &mut Change<'_>, id: JobId, old: &JobRow, new: &JobSpec) -> Re
     }
 }
 
-/// The job and all that is live of it take the next revision.
+/// Moves the job, its recurrence and its runs that are not executing to the next revision.
 fn revise(change: &mut Change<'_>, id: JobId, old: &JobRow, spec: &Arc<JobSpec>) -> Result<(), BaseError> {
     let (now, revision) = (change.now(), old.revision + 1);
     let is_rescheduled = spec.schedule != old.spec.schedule;
-    // A plan that is under way counted its misfires by the old policy; what is skipped from now on counts in the new group.
+    // A plan that is in flight counted its misfires under the old policy, so a new policy invalidates it. A
+    // move also starts a new schedule revision, because further skips count in the new group.
     let is_moved = spec.node_group != old.spec.node_group;
     let is_replanned = is_moved
         || is_rescheduled
@@ -133,8 +136,8 @@ fn revise(change: &mut Change<'_>, id: JobId, old: &JobRow, spec: &Arc<JobSpec>)
     }
 }
 
-/// A run that does not execute: its place in the queues is the new revision's, and a one-shot instant that has not
-/// begun moves with its trigger time.
+/// Moves a run that is not executing to the new revision, which determines its position in the queues. The
+/// run of a trigger-time job that has not started also follows a changed trigger time.
 fn revise_run(
     change: &mut Change<'_>,
     run: RunId,
@@ -159,7 +162,7 @@ fn revise_run(
     change.put_live(run, live)
 }
 
-/// The rhythm under the new schedule.
+/// Returns the periodic row for the new schedule.
 fn revised(
     row: &PeriodicRow,
     schedule_revision: u32,
@@ -171,7 +174,7 @@ fn revised(
         return row;
     }
     row.revision = schedule_revision;
-    // What is skipped from here on is of another plan than what was skipped before.
+    // Later skips belong to another schedule revision, so they must not extend the previous skipped range.
     row.last_skip = None;
     if old == new || matches!(row.rhythm, Rhythm::Stopped { .. }) {
         return row;
@@ -186,8 +189,10 @@ fn revised(
     row
 }
 
-/// Another interval counts from the last instant, another first instant from itself, none of them from before now. A
-/// count includes what was settled, as far as it was counted: that of a job without an end was not.
+/// Returns the recurrence of a repeat job after an update. A new interval counts from the last occurrence,
+/// and a new first time counts from that time. The next occurrence is never in the past. The new count
+/// includes the occurrences that are already settled, unless the old schedule was endless and therefore did
+/// not count them.
 fn grid(row: &PeriodicRow, old: &RepeatSchedule, new: &RepeatSchedule, now: Timestamp) -> Rhythm {
     let (next, left) = match row.rhythm {
         Rhythm::Grid { next, remaining, .. } => (next, remaining),

@@ -1,8 +1,10 @@
-//! Forgets the oldest runs with what the leader [found](crate::machine::search) of their jobs, which stay unread.
+//! Purges the oldest runs according to the leader's [search](crate::machine::search), normally without
+//! reading their jobs.
 //!
-//! What is found may have changed by now. So all that it says is a claim about the tables as they are at this command, and it is used
-//! only if all of it holds. A replica whose layers show that nothing was written there since the leader looked takes his word. Any other
-//! reads the rows, and comes to the same end.
+//! The tables may have changed since the search. The command is therefore treated as a claim about the
+//! current tables, and is used only if the whole claim is true. A replica trusts the claim if its write
+//! buffers show that nothing was added to the affected ranges since the search. Otherwise the replica reads
+//! the rows to verify the claim, and reaches the same result.
 
 use super::{Forgetting, together};
 use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
@@ -17,7 +19,7 @@ use crate::machine::limits::{EXPIRE_MAX, FORGET_MAX, TOGETHER_MIN};
 use crate::machine::queue::alive;
 use crate::machine::row::Row;
 
-/// False if nothing was changed, since things are not as they were found.
+/// Returns false, without changing anything, if the tables no longer match the leader's search.
 pub(super) fn forget(change: &mut Change<'_>, found: &Forget) -> Result<bool, BaseError> {
     if !found.is_in_order() {
         return Ok(false);
@@ -59,16 +61,17 @@ pub(super) fn forget(change: &mut Change<'_>, found: &Forget) -> Result<bool, Ba
 /// The oldest finished runs of a node group.
 struct Oldest<'a> {
     group: &'a NodeGroup,
+    /// The rows of the finished-run index that lose all their runs.
     emptied: Vec<Key>,
-    /// What is left of the last row.
+    /// The remainder of the last row, if it loses only some of its runs.
     rest: Option<Finished>,
     last_ended: Timestamp,
-    /// The end of a job is in the rows too, and is no run.
+    /// The number of runs. It excludes the end markers of jobs, which the index also contains.
     runs: u64,
 }
 
 impl<'a> Oldest<'a> {
-    /// Adds so many to `runs`; none if there are fewer that may go.
+    /// Appends the group's `count` oldest runs to `runs`. Returns `None` if fewer are eligible for purging.
     fn take(
         change: &Change<'_>,
         group: &'a NodeGroup,
@@ -105,7 +108,8 @@ impl<'a> Oldest<'a> {
     }
 }
 
-/// The runs of each stretch, and all others; none unless each stretch has a first run for each of its jobs, and nothing else.
+/// Splits `runs` into the runs of each job range and all other runs. Returns `None` unless each range
+/// contains exactly one run, number 0, for each of its jobs.
 fn part<'a>(found: &Forget, mut runs: &'a [RunId]) -> Option<(Vec<&'a [RunId]>, Vec<RunId>)> {
     let (mut plain, mut others) = (Vec::new(), Vec::new());
     for stretch in &found.jobs {
@@ -122,7 +126,8 @@ fn part<'a>(found: &Forget, mut runs: &'a [RunId]) -> Option<(Vec<&'a [RunId]>, 
     Some((plain, others))
 }
 
-/// Whether the stretches have nothing but the plain jobs of these runs, and the ranges nothing but their task keys.
+/// Checks that the job ranges contain only the single-run jobs of these runs, and that the task key ranges
+/// contain only the keys of those jobs.
 fn holds(change: &Change<'_>, found: &Forget, plain: &[&[RunId]]) -> Result<bool, BaseError> {
     let (from, to) = (Key::Deleted(JobId(Position::MIN)), Key::Deleted(JobId(Position::MAX)));
     if !change.scan(&from, &to, 1)?.is_empty() {
@@ -153,6 +158,8 @@ fn holds(change: &Change<'_>, found: &Forget, plain: &[&[RunId]]) -> Result<bool
     Ok(true)
 }
 
+/// Checks that every job in the range has only the given run, and that these runs have no lines in the job
+/// log.
 fn are_plain(change: &Change<'_>, stretch: &Stretch, runs: &[RunId]) -> Result<bool, BaseError> {
     for (job, head) in change.job_heads(stretch.from, stretch.to, runs.len() + 1)? {
         if runs.binary_search(&RunId { job, number: 0 }).is_err() || !alive::had_only_run(&head, 0) {
@@ -169,10 +176,11 @@ fn are_plain(change: &Change<'_>, stretch: &Stretch, runs: &[RunId]) -> Result<b
     Ok(true)
 }
 
-/// The runs that have lines in the job log; none if these are more than one command may remove.
+/// Returns the runs that have lines in the job log, or `None` if there are more lines than one command may
+/// remove.
 fn with_few_lines(change: &Change<'_>, runs: &[RunId]) -> Result<Option<Vec<RunId>>, BaseError> {
     let (mut with_lines, mut left) = (Vec::new(), EXPIRE_MAX);
-    // What was done to a job is forgotten with the job.
+    // Lines about the job itself are purged together with the job.
     for run in runs.iter().filter(|run| !run.is_whole()) {
         let (from, to) = (Key::JobLog(*run, Position::MIN), Key::JobLog(*run, Position::MAX));
         let lines = change.scan(&from, &to, left + 1)?.len();
@@ -183,7 +191,7 @@ fn with_few_lines(change: &Change<'_>, runs: &[RunId]) -> Result<Option<Vec<RunI
     Ok(Some(with_lines))
 }
 
-/// The task keys outside of the ranges that no other job has taken meanwhile.
+/// Returns the individually listed task keys that no other job has taken since the search.
 fn held_alone(change: &Change<'_>, found: &Forget) -> Result<Vec<Key>, BaseError> {
     let alone = || found.tasks.iter().flat_map(|free| free.alone.iter().map(move |task| (free, task)));
     let layers = change.layers_since(found.seen);

@@ -1,4 +1,5 @@
-//! Ends the protection of dead runs that exceed `dead_kept` or `dead_runs_max`. The limits of finished runs then apply.
+//! Ends the protection of dead runs that exceed `dead_retention` or `dead_runs_max`. The limits for finished
+//! runs then apply.
 
 use crate::domain::RunId;
 use crate::machine::base::BaseError;

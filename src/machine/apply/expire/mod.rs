@@ -1,7 +1,9 @@
-//! Forgets what is old: finished runs by age and by number a group, request ids, client sessions, offline TaskTrackers,
-//! feedback that nobody heard, series by age and by number, written lines of the job log, events of nodes and the audit by age
-//! and by what they take, what is left of deleted jobs. A bounded number of rows a command, and an effect that says so when
-//! there is more.
+//! Retention cleanup. Purges finished runs (by age and by count per group), the remaining rows of deleted
+//! jobs, job log lines, node events and audit records (by age and by size or count), request ids, client
+//! sessions, offline TaskTrackers, unacknowledged feedback, time series (by age and by count), recovered
+//! alarms and expired silences.
+//!
+//! Each command removes a bounded number of rows, and emits `Effect::MoreToExpire` if more remain.
 
 mod as_found;
 mod dead_runs;
@@ -53,7 +55,7 @@ pub(super) fn apply(change: &mut Change<'_>, found: Option<&Forget>) -> Result<R
     Ok(Reply::Done)
 }
 
-/// Written lines of the job log, events of nodes and the audit, by age and by what they take.
+/// Purges job log lines, node events and audit records that exceed their age or size limits.
 fn old_histories(change: &mut Change<'_>) -> Result<(), BaseError> {
     let limits = *change.limits();
     let oldest = change.now() - limits.job_log_kept;
@@ -68,7 +70,7 @@ fn old_histories(change: &mut Change<'_>) -> Result<(), BaseError> {
     Ok(())
 }
 
-/// Only for [`Bug::OldPushesAreUndone`]: LTS's push timeout.
+/// Imitates LTS's push timeout. Used only by [`Bug::OldPushesAreUndone`].
 fn undo_old_pushes(change: &mut Change<'_>) -> Result<(), BaseError> {
     let end = RunId { job: JobId(Position::MAX), number: u64::MAX };
     for (key, row) in change.scan(&Key::Live(RunId::default()), &Key::Live(end), EXPIRE_MAX)? {
@@ -82,19 +84,21 @@ fn undo_old_pushes(change: &mut Change<'_>) -> Result<(), BaseError> {
     Ok(())
 }
 
-/// What one command may still remove, and whose last run may be gone.
+/// The state of one command's purge of finished runs.
 struct Forgetting {
+    /// How many more rows the command may remove.
     budget: usize,
-    /// With the number of one of the runs that went.
+    /// The jobs that may have lost their last run, each with the number of one purged run.
     jobs: BTreeMap<JobId, u64>,
-    /// Some of the runs and jobs may have lines in the job log.
+    /// Whether any of the runs or jobs may have lines in the job log.
     have_lines: bool,
-    /// Runs that may go together with others.
+    /// Runs that may be removed by range deletes. `None` if range deletes are not used.
     together: Option<Vec<RunId>>,
     out_of_turn: OutOfTurn,
 }
 
-/// Group by group, so that a full one is not hidden behind the many rows of another.
+/// Purges finished runs group by group, so that a large group does not hide another group that is over its
+/// limit.
 fn finished_runs(change: &mut Change<'_>) -> Result<(), BaseError> {
     let mut forgetting = Forgetting::new();
     if change.feature_level() >= TOGETHER {
@@ -127,7 +131,7 @@ impl Forgetting {
         }
     }
 
-    /// Forgets the oldest runs of a group that ended before `end`, at most `limit`.
+    /// Purges up to `limit` of the group's oldest runs that ended before `end`.
     fn runs_before(
         &mut self,
         change: &mut Change<'_>,
@@ -145,7 +149,7 @@ impl Forgetting {
         let (mut left, mut forgotten, mut rest_since) = (limit, 0, None);
         let mut emptied = Vec::new();
         for mut row in old {
-            let mut gone = 0;
+            let mut removed = 0;
             for run in row.runs.iter().take(left) {
                 if !self.log_of(change, *run)? {
                     break;
@@ -157,12 +161,12 @@ impl Forgetting {
                         self.jobs.insert(run.job, run.number);
                     }
                 }
-                // The end of a job is a row of its own, and no run.
+                // A job's end marker has its own row and does not count as a run.
                 forgotten += u64::from(!run.is_whole());
-                gone += 1;
+                removed += 1;
             }
-            row.runs.drain(..gone);
-            left -= gone;
+            row.runs.drain(..removed);
+            left -= removed;
             let is_last = left == 0 || !row.runs.is_empty();
             let ended = row.at;
             if self.together.is_some() && row.runs.is_empty() {
@@ -184,19 +188,19 @@ impl Forgetting {
         Ok(())
     }
 
-    /// Forgets runs whose logs are gone, and all jobs of which nothing is left then.
+    /// Purges runs whose log lines are already removed, and then every job that has no runs left.
     fn one_by_one(self, change: &mut Change<'_>, runs: Vec<RunId>) -> Result<(), BaseError> {
         let Forgetting { mut jobs, have_lines, .. } = self;
         for run in runs {
             change.delete(Key::Ledger(run))?;
             jobs.insert(run.job, run.number);
         }
-        // Once a job, however many of its runs went.
+        // Check each job once, however many of its runs were purged.
         read_jobs_ahead(change, &jobs)?;
         jobs.into_iter().try_for_each(|(job, gone)| forget_job_if_bare(change, job, gone, have_lines))
     }
 
-    /// Forgets what is left of a job; false if there is more than may be removed now.
+    /// Purges the remaining rows of a deleted job. Returns false if the budget is used up first.
     fn rest_of(&mut self, change: &mut Change<'_>, job: JobId, group: &NodeGroup) -> Result<bool, BaseError> {
         let (from, to) = (Key::Ledger(RunId { job, number: 0 }), Key::Ledger(RunId::of_whole(job)));
         for (key, row) in change.scan(&from, &to, self.budget)? {
@@ -213,14 +217,14 @@ impl Forgetting {
         }
         let about = RunId::of_whole(job);
         self.budget -= job_log::forget(change, about, Position::MIN, Position::MAX, self.budget)?;
-        // What was cut off is found by the next one.
+        // If the budget is used up, the next command removes any remaining rows.
         Ok(self.budget > 0)
     }
 
-    /// Forgets a run's log, not the job's; false if there is more than may be removed now.
+    /// Purges the log lines of a run, but not those of its job. Returns false if the budget is used up first.
     fn log_of(&mut self, change: &mut Change<'_>, run: RunId) -> Result<bool, BaseError> {
         if run.is_whole() {
-            // What was done to the job is forgotten with the job.
+            // Lines about the job itself are purged together with the job.
             self.budget = self.budget.saturating_sub(1);
             return Ok(true);
         }
@@ -239,7 +243,7 @@ fn groups(change: &Change<'_>) -> Result<Vec<NodeGroup>, BaseError> {
     Ok(groups.filter_map(|(key, _)| if let Key::Group(group) = key { Some(group) } else { None }).collect())
 }
 
-/// What it takes to see whether they can be forgotten.
+/// Prefetches the rows that decide whether these jobs can be purged.
 fn read_jobs_ahead(change: &Change<'_>, jobs: &BTreeMap<JobId, u64>) -> Result<(), BaseError> {
     change.read_ahead(jobs.keys().map(|job| Key::Job(*job)))?;
     let task_key = |job: &JobId| {
@@ -250,7 +254,8 @@ fn read_jobs_ahead(change: &Change<'_>, jobs: &BTreeMap<JobId, u64>) -> Result<(
     change.read_ahead(task_keys.into_iter())
 }
 
-/// A job that has ended and of whose runs none is left; the run of this number went just now.
+/// Purges a job if it has ended and has no runs left. `purged_number` is the number of a run that was just
+/// purged.
 fn forget_job_if_bare(
     change: &mut Change<'_>,
     id: JobId,
@@ -276,7 +281,7 @@ fn forget_job_if_bare(
     change.delete(Key::Job(id))
 }
 
-/// What is left of jobs that nobody can see any more.
+/// Purges the rows that deleted or purged jobs left behind.
 fn deleted_jobs(change: &mut Change<'_>) -> Result<(), BaseError> {
     let (from, to) = (Key::Deleted(JobId(Position::MIN)), Key::Deleted(JobId(Position::MAX)));
     let mut forgetting = Forgetting { have_lines: true, ..Forgetting::new() };
@@ -292,7 +297,7 @@ fn deleted_jobs(change: &mut Change<'_>) -> Result<(), BaseError> {
 }
 
 fn request_ids(change: &mut Change<'_>) -> Result<(), BaseError> {
-    let first = RequestId::new(" ").expect("a space is printable");
+    let first = RequestId::new(" ").expect("a single space is a valid request id");
     let oldest_kept = change.now() - change.limits().request_window;
     let (from, to) = (Key::RequestAge(Timestamp::ZERO, first.clone()), Key::RequestAge(oldest_kept, first));
     let old = change.scan(&from, &to, EXPIRE_MAX)?;
@@ -308,7 +313,8 @@ fn request_ids(change: &mut Change<'_>) -> Result<(), BaseError> {
     Ok(())
 }
 
-/// Goes on where the last one stopped, so that old sessions are found behind any number of used ones.
+/// Resumes the sweep where the previous command stopped, so that any number of sessions in use cannot hide an
+/// expired one.
 fn client_sessions(change: &mut Change<'_>) -> Result<(), BaseError> {
     let oldest_kept = change.now() - change.limits().client_kept;
     let (from, to) = (Key::Client(change.clients_swept()), Key::Client(ClientId(Position::MAX)));
@@ -327,7 +333,8 @@ fn client_sessions(change: &mut Change<'_>) -> Result<(), BaseError> {
     }
 }
 
-/// False if it has more answers than may be removed now.
+/// Purges a client session. Returns false if the budget is used up before all its stored responses are
+/// removed.
 fn forget_client(change: &mut Change<'_>, client: ClientId, budget: &mut usize) -> Result<bool, BaseError> {
     let next = ClientId::from_u64(client.as_u64().saturating_add(1));
     let (from, to) = (Key::Answer(client, 0), Key::Answer(next, 0));
@@ -348,7 +355,7 @@ fn offline_trackers(change: &mut Change<'_>) -> Result<(), BaseError> {
     old.into_iter().try_for_each(|(_, group, who)| change.delete(Key::Tracker(group, who)))
 }
 
-/// Whatever the groups: the oldest goes first.
+/// Purges expired feedback across all groups, oldest first.
 fn unheard_feedback(change: &mut Change<'_>) -> Result<(), BaseError> {
     let oldest_kept = change.now() - change.limits().feedback_kept;
     let old = change.indexes().feedback_before(oldest_kept).take(EXPIRE_MAX);
@@ -364,13 +371,15 @@ fn unheard_feedback(change: &mut Change<'_>) -> Result<(), BaseError> {
     Ok(())
 }
 
-/// The oldest minutes of all series go first, wherever there are too many.
+/// Purges expired rows of the time series. If there are too many rows, the oldest minutes across all series
+/// are purged too.
 fn series(change: &mut Change<'_>) -> Result<(), BaseError> {
     let oldest_kept = minute_of(change.now() - change.limits().stats_kept);
     let too_many = change.stats_rows().saturating_sub(change.limits().stats_rows_max);
     let too_many = usize::try_from(too_many).unwrap_or(usize::MAX);
     let mut oldest = Vec::new();
-    // What is young enough is read only to find the oldest of too many: this is done often while runs expire.
+    // Read unexpired rows only if there are too many, because this function runs often while runs are being
+    // purged.
     let end = if too_many == 0 { oldest_kept } else { Timestamp::MAX };
     for (from, to) in Key::first_stats(Timestamp::ZERO).iter().zip(&Key::first_stats(end)) {
         let keys = change.scan(from, to, EXPIRE_MAX)?.into_iter().map(|(key, _)| key);
@@ -390,7 +399,8 @@ fn series(change: &mut Change<'_>) -> Result<(), BaseError> {
     Ok(())
 }
 
-/// Those that recovered long ago. There are not many: a rule has a bounded number of subjects.
+/// Purges alarms that recovered long ago. A full scan is cheap because each rule has a bounded number of
+/// subjects.
 fn alarms(change: &mut Change<'_>) -> Result<(), BaseError> {
     let oldest_kept = change.now() - ALARM_KEPT;
     let (from, to) = Key::alarms();

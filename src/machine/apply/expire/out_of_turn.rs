@@ -1,7 +1,8 @@
-//! Runs that go with their job, whenever they ended, have to be taken out of the index of finished ones. Thousands may have ended in
-//! one instant, so a command reads each instant once.
+//! Removes the runs of deleted jobs from the index of finished runs, regardless of their age. Thousands of
+//! runs may have ended in the same millisecond, so a command reads the rows of each timestamp only once.
 //!
-//! A row is written when the first of its runs goes, since the digest hears of writes in their order, and again at the end.
+//! An index row is written when its first run is removed, because the digest depends on the order of writes.
+//! It is written again at the end if more of its runs were removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,21 +12,22 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::finished::Finished;
 
-/// What a command has taken out so far.
+/// The runs that one command has removed so far, by node group and end time.
 #[derive(Default)]
 pub(super) struct OutOfTurn(BTreeMap<(NodeGroup, Timestamp), Instant>);
 
-/// What ended then in a node group.
+/// The index rows of one node group and end time.
 struct Instant {
     rows: Vec<Finished>,
-    /// In which row a run is.
+    /// The position in `rows` of each run that is not removed yet.
     place: BTreeMap<RunId, usize>,
-    /// What goes of each row.
+    /// The removed runs of each row.
     gone: BTreeMap<usize, BTreeSet<RunId>>,
 }
 
 impl OutOfTurn {
-    /// Takes a run out, and says of which node group it was: it may have ended in another one than that in which its job was last.
+    /// Removes a run and returns the node group in which it ended. That can differ from `likely`, the last
+    /// group of its job.
     pub(super) fn take(
         &mut self,
         change: &mut Change<'_>,
@@ -43,7 +45,7 @@ impl OutOfTurn {
         Ok(likely.clone())
     }
 
-    /// Whether it was in there.
+    /// Removes a run from one group's index. Returns whether the run was there.
     fn take_of(
         &mut self,
         change: &mut Change<'_>,
@@ -54,7 +56,7 @@ impl OutOfTurn {
         if !self.0.contains_key(&key) {
             self.0.insert(key.clone(), Instant::read(change, group, at)?);
         }
-        let instant = self.0.get_mut(&key).expect("it was read");
+        let instant = self.0.get_mut(&key).expect("the entry was inserted above");
         let Some(place) = instant.place.remove(&run) else { return Ok(false) };
         let gone = instant.gone.entry(place).or_default();
         gone.insert(run);
@@ -64,7 +66,7 @@ impl OutOfTurn {
         Ok(true)
     }
 
-    /// Writes what is left.
+    /// Writes the rows that lost more than one run.
     pub(super) fn finish(self, change: &mut Change<'_>) -> Result<(), BaseError> {
         for ((group, _), instant) in self.0 {
             let several = instant.gone.iter().filter(|(_, gone)| gone.len() > 1);

@@ -1,7 +1,9 @@
-//! Jobs that are forgotten by the thousand and lie side by side go in ranges: nothing is written for each of them, and the disk
-//! has no thousand marks to merge with what they stand for. Most jobs run once and end about in the order in which they came.
+//! Purges adjacent jobs with range deletes. When thousands of jobs are purged, this avoids one write per job,
+//! and compaction does not have to merge thousands of tombstones. It works because most jobs run once and end
+//! roughly in submission order.
 //!
-//! Whatever is kept, and whatever has more than a run and a task key, ends a range. What lies alone goes as ever.
+//! A range ends at any job that is retained or that has more than one run and a task key. Isolated jobs are
+//! deleted individually.
 
 use std::collections::BTreeSet;
 
@@ -13,14 +15,15 @@ use crate::machine::limits::TOGETHER_MIN;
 use crate::machine::queue::alive;
 use crate::machine::row::JobHead;
 
-/// Jobs with rows of another kind that are looked for, each by a look of its own.
+/// The maximum number of jobs with additional rows to look for. Each one can cost a separate seek.
 const OBSTACLES_MAX: usize = 64;
 
-/// Forgets jobs of which these are the last runs, as far as it can be done in ranges. Gives the other runs, in order.
+/// Purges with range deletes, where possible, the jobs whose only runs are in `runs`. Returns the other runs,
+/// sorted.
 pub(super) fn forget_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Result<Vec<RunId>, BaseError> {
     runs.sort_unstable();
     let (Some(first), Some(last)) = (runs.first(), runs.last()) else { return Ok(runs) };
-    // Up to the next job that there is, so that the ranges of several commands become one.
+    // Extend the range to the next existing job, so that the ranges of consecutive commands merge.
     let after = change.scan(&Key::Job(last.job.next()), &Key::Job(JobId(Position::MAX)), 1)?;
     let end = if let Some((Key::Job(id), _)) = after.first() { *id } else { last.job.next() };
     let (obstacles, end) = obstacles(change, first.job, end)?;
@@ -33,7 +36,7 @@ pub(super) fn forget_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Resu
             neighbours.end_at(change, *obstacle);
         }
         seen = id.next();
-        // What is left of deleted jobs, which have no row.
+        // These runs belong to deleted jobs, which have no job row.
         neighbours.others.extend(std::iter::from_fn(|| runs.next_if(|run| run.job < id)));
         let run = runs.next_if(|run| run.job == id);
         let is_only = runs.peek().is_none_or(|run| run.job != id) && !obstacles.contains(&id);
@@ -54,20 +57,20 @@ pub(super) fn forget_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Resu
     Ok(others)
 }
 
-/// Jobs that lie side by side, and what was found before them.
+/// Collects a sequence of adjacent jobs, and holds the results of the earlier sequences.
 #[derive(Default)]
 struct Neighbours {
     jobs: Vec<(RunId, JobHead)>,
-    /// Of jobs that are forgotten, and their task keys not yet.
+    /// The task keys of purged jobs, which still have to be freed.
     tasks: Vec<Task>,
-    /// What does not go in ranges.
+    /// The runs that cannot be removed by a range delete.
     others: Vec<RunId>,
 }
 
 type Task = (NodeGroup, TaskId, JobId);
 
 impl Neighbours {
-    /// Nothing else lies between them and `end`.
+    /// Ends the current sequence. No other job may exist between its last job and `end`.
     fn end_at(&mut self, change: &mut Change<'_>, end: JobId) {
         if self.jobs.len() < TOGETHER_MIN {
             self.others.extend(self.jobs.drain(..).map(|(run, _)| run));
@@ -78,14 +81,15 @@ impl Neighbours {
     }
 }
 
-/// Takes away jobs with their finished runs, from one up to but without another.
+/// Deletes the jobs in `from..to` and their run history.
 pub(super) fn clear_jobs(change: &mut Change<'_>, from: JobId, to: JobId) {
     let first_run = |job| Key::Ledger(RunId { job, number: 0 });
     change.clear(Key::Job(from), Key::Job(to));
     change.clear(first_run(from), first_run(to));
 }
 
-/// Jobs from `first` on that have more rows than others, and up to where all of them are known, at most `end`.
+/// Finds the jobs from `first` on that have additional rows (log lines or a deletion marker). Also returns
+/// the id up to which the set is complete, which is at most `end`.
 fn obstacles(
     change: &Change<'_>,
     first: JobId,
@@ -109,9 +113,9 @@ fn obstacles(
     Ok((found, from))
 }
 
-/// Frees the task keys of jobs that are forgotten, unless others have them by now.
+/// Frees the task keys of purged jobs, except for keys that another job has taken since.
 fn forget_task_keys(change: &mut Change<'_>, mut tasks: Vec<Task>) -> Result<(), BaseError> {
-    // Mostly they are.
+    // The keys are usually sorted already.
     tasks.sort();
     let mut of_groups = tasks.chunk_by(|(one, ..), (other, ..)| one == other);
     of_groups.try_for_each(|tasks| forget_keys_of_group(change, tasks))
@@ -125,7 +129,7 @@ fn forget_keys_of_group(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), B
     let mut known = change.task_holders(group, (&key(first), &key(last)), limit)?;
     let is_all = known.len() < limit;
     if is_all {
-        // The last one, and what comes after it, which ends the range.
+        // Also read the last key and its successor, which ends the range.
         known.extend(change.task_holders(group, (&key(last), &end), 2)?);
     }
     let key_of = |(task, _): &(TaskId, JobId)| Key::TaskKey(group.clone(), task.clone());
@@ -141,7 +145,7 @@ fn forget_keys_of_group(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), B
         }
     }
     clear(change, &known[free_from..], key_of, Some(&end).filter(|_| is_all))?;
-    // Those that lie far apart.
+    // The remaining keys are too far apart for a range scan.
     change.read_ahead(tasks.clone().map(key))?;
     for task in tasks {
         if change.task_key(&task.0, &task.1)? == Some(task.2) {
@@ -151,7 +155,8 @@ fn forget_keys_of_group(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), B
     Ok(())
 }
 
-/// Takes away rows of one table between which there are no others, nor up to `end` if that is known.
+/// Deletes adjacent rows of one table. No other row may exist between them or, if `end` is given, between
+/// them and `end`.
 pub(super) fn clear<T>(
     change: &mut Change<'_>,
     rows: &[T],
