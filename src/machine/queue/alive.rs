@@ -1,18 +1,18 @@
-//! Whether a job lives, and so holds its task key. No row says so: it follows from what is left of the job, so that the end
-//! of a run need not touch the key.
+//! Determines whether a job is active and therefore holds its task key. This is derived from the job's
+//! remaining rows rather than stored, so that ending a run does not have to write the key.
 
 use crate::domain::{JobId, JobType, NodeGroup, RunId, TaskId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::row::JobHead;
 
-/// Something of it executes or waits, or will come.
+/// Whether the job has an active run or a future occurrence.
 pub(in crate::machine) fn is_alive(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
     let Some(job) = change.job(id)? else { return Ok(false) };
     if may_have_rhythm(job.spec.job_type(), job.revision) && change.periodic(id)?.is_some() {
         return Ok(true);
     }
-    // Without a rhythm only the newest run can be live.
+    // Without a recurrence, only the newest run can be active.
     let newest = job.next_number.checked_sub(1).map(|number| RunId { job: id, number });
     Ok(match newest {
         Some(run) => change.live(run)?.is_some(),
@@ -20,17 +20,17 @@ pub(in crate::machine) fn is_alive(change: &Change<'_>, id: JobId) -> Result<boo
     })
 }
 
-/// Whether a job never had and never will have another run than the one of this number: most jobs run once.
+/// Whether run `number` is the only run that the job had or is scheduled to have. This is true of most jobs.
 pub(in crate::machine) fn had_only_run(job: &JobHead, number: u64) -> bool {
     number == 0 && job.next_number == 1 && !may_have_rhythm(job.job_type, job.revision)
 }
 
-/// A first revision of a one-shot job never had one.
+/// Whether the job can have a periodic row. The first revision of a one-shot job never has one.
 fn may_have_rhythm(job_type: JobType, revision: u32) -> bool {
     matches!(job_type, JobType::Cron | JobType::Repeat) || revision > 1
 }
 
-/// The live job that has this task key.
+/// Returns the active job that holds this task key.
 pub(in crate::machine) fn holder(
     change: &Change<'_>,
     group: &NodeGroup,

@@ -1,4 +1,5 @@
-//! A run that somebody asked for: due now, with the newest revision, beside the instants of a periodic job.
+//! Creates manual runs. A manual run is due now, uses the newest revision, and is additional to a periodic
+//! job's occurrences.
 
 use crate::domain::{JobId, RunId};
 use crate::machine::base::BaseError;
@@ -10,7 +11,8 @@ use crate::machine::queue::{alive, start};
 use crate::machine::reply::Refusal;
 use crate::machine::row::{JobRow, LiveState, PeriodicRow};
 
-/// Makes the run, ready unless it is a retry that must not overlap. The job lives from now on; a one-shot job must have nothing live.
+/// Creates the run and thereby makes the job active. The run is ready, unless it is a retry that must wait
+/// for earlier runs. A one-shot job must have no active run.
 pub(in crate::machine) fn run(
     change: &mut Change<'_>,
     id: JobId,

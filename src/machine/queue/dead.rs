@@ -10,14 +10,15 @@ use crate::machine::change::Change;
 use crate::machine::key::Key;
 use crate::machine::row::{LedgerRow, Row};
 
-/// Enters a run that has just ended dead.
+/// Adds a run that has just become dead to the dead-run table.
 pub(in crate::machine) fn protect(change: &mut Change<'_>, group: &NodeGroup, run: RunId) {
     change.put_new(Key::DeadRun(group.clone(), change.now(), run), Row::DeadRun);
 }
 
-/// Replaces the ledger row of a run and, if the run was protected, moves it to the index of finished runs.
+/// Replaces the history row of a run and, if the run was protected, moves it to the index of finished runs.
 ///
-/// The catalogue learns how a run ended only from a ledger row that is written together with the index row.
+/// The secondary index gets a run's final state only from a history row that is written together with the
+/// index row.
 pub(in crate::machine) fn release(
     change: &mut Change<'_>,
     run: RunId,

@@ -1,5 +1,5 @@
-//! The end of a run: its one fate goes to the ledger and, where JobClients want to hear of it, into their feedback; with
-//! the last run the job ends.
+//! Ends runs and jobs. A run's final state is written to the run history and, if the job requests it, to the
+//! feedback for its JobClients. A job ends with its last run.
 
 use bytes::Bytes;
 
@@ -20,18 +20,18 @@ pub(in crate::machine) struct End {
     pub(in crate::machine) fate: Fate,
     pub(in crate::machine) result: Bytes,
     pub(in crate::machine) error: String,
-    /// What the runner said, if that is how it ended.
+    /// The action that the runner returned, if an execution result ended the run.
     pub(in crate::machine) said: Option<Action>,
 }
 
 impl End {
-    /// An end without a result.
+    /// Describes the end of a run that has no execution result.
     pub(in crate::machine) fn without_result(fate: Fate, error: impl Into<String>) -> End {
         End { fate, result: Bytes::new(), error: error.into(), said: None }
     }
 }
 
-/// Moves a live run to the ledger.
+/// Moves an active run to the run history.
 pub(in crate::machine) fn run(
     change: &mut Change<'_>,
     run: RunId,
@@ -39,8 +39,8 @@ pub(in crate::machine) fn run(
     end: End,
 ) -> Result<(), BaseError> {
     change.delete(Key::Live(run))?;
-    // A schedule change or the next occurrence may end a run's retries. No later occurrence makes up for a manual retry, so its
-    // work returns to the dead queue.
+    // A schedule change or the next occurrence can cut a run's retries short. No later occurrence makes up
+    // for a manual retry, so such a run returns to the dead queue.
     let is_cut_short =
         end.fate == Fate::Failed && live.stop.is_none() && end.said != Some(Action::ExecuteFailed);
     let fate = if is_cut_short && live.extension.planned.is_some() { Fate::Dead } else { end.fate };
@@ -86,7 +86,7 @@ pub(in crate::machine) fn run(
     if live.periodic { periodic_run_ended(change, run.job) } else { job(change, run.job, newest.as_deref()) }
 }
 
-/// The end of a ready run that nobody started in time.
+/// Skips a ready run that was not started before its deadline.
 pub(in crate::machine) fn without_a_start(
     change: &mut Change<'_>,
     id: RunId,
@@ -96,7 +96,7 @@ pub(in crate::machine) fn without_a_start(
     run(change, id, live, End::without_result(fate, "could not start before its deadline"))
 }
 
-/// Counts a fate.
+/// Adds a final state to the group's counters.
 pub(in crate::machine) fn tally(group: &mut GroupRow, fate: Fate) {
     match fate {
         Fate::Succeeded => group.succeeded += 1,
@@ -117,7 +117,7 @@ fn periodic_run_ended(change: &mut Change<'_>, id: JobId) -> Result<(), BaseErro
     settle_or_end(change, id, row)
 }
 
-/// Stores a periodic row, or ends it when nothing is live and no instant will come.
+/// Stores a periodic row, or ends the recurrence if it has no active run and no further occurrence.
 pub(in crate::machine) fn settle_or_end(
     change: &mut Change<'_>,
     id: JobId,
@@ -141,7 +141,8 @@ pub(in crate::machine) fn settle_or_end(
     }
 }
 
-/// A periodic job may end without a run that is still remembered, so its own end is written down for expiry.
+/// Writes an end marker for the job. A periodic job can end without any retained run, and retention cleanup
+/// needs an index entry to find it.
 fn mark_end(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let Some(row) = change.job(id)? else { return Ok(()) };
     unmark_end(change, id, &row)?;
@@ -152,7 +153,7 @@ fn mark_end(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     change.put_job(id, JobRow { end_marked: Some(mark), ..JobRow::clone(&row) })
 }
 
-/// The job lives again, or is forgotten: an earlier end of it says nothing any more.
+/// Removes the job's end marker, because the job has ended again or is being removed.
 pub(in crate::machine) fn unmark_end(
     change: &mut Change<'_>,
     id: JobId,
@@ -164,7 +165,7 @@ pub(in crate::machine) fn unmark_end(
     }
 }
 
-/// A one-shot revision came while older runs executed; now it may run.
+/// Starts a one-shot revision that had to wait for the executing runs of older revisions.
 fn restart(change: &mut Change<'_>, id: JobId, newest: &JobRow, number: u64) -> Result<(), BaseError> {
     change.put_job(id, JobRow { next_number: number + 1, ..newest.clone() })?;
     let (revision, schedule_revision) = (newest.revision, newest.schedule_revision);
@@ -173,10 +174,11 @@ fn restart(change: &mut Change<'_>, id: JobId, newest: &JobRow, number: u64) -> 
     start::job(change, id, &newest.spec, from)
 }
 
-/// The job ends: its task key is free, since nothing of it lives, and still leads to what became of it.
+/// Ends a job. Its task key needs no write: the key is free because the job is inactive, and still resolves
+/// to the job for lookups.
 fn job(change: &mut Change<'_>, id: JobId, row: Option<&JobRow>) -> Result<(), BaseError> {
     match row {
-        // Run again by hand, it is not held.
+        // Clear the suspension, so that it does not block a later manual run.
         Some(row) if row.suspended.is_some() => change.put_job(id, JobRow { suspended: None, ..row.clone() }),
         Some(_) | None => Ok(()),
     }

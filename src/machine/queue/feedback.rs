@@ -1,8 +1,10 @@
-//! Feedback is part of the command that ends a run: who knows the fate can count on it that a JobClient will hear it.
+//! Creates and removes feedback. The command that ends a run also writes its feedback, so a final state is
+//! never visible without it.
 //!
-//! A run that was executed, or whose retries or reclaims are used up, gives feedback; one that never was executed, since it
-//! was skipped, replaced or cancelled before, does not. A group has a bounded number of them waiting: what does not fit is
-//! dropped and counted, so that nobody listening costs no more than that and delays no completion.
+//! A run produces feedback if it was executed or has used up its retries or reclaims. A run that was skipped,
+//! replaced or cancelled before its first execution does not. Each group has a limit on pending feedback, and
+//! the excess is dropped and counted. A group without consumers therefore uses bounded space and never delays
+//! a completion.
 
 use crate::domain::{NodeGroup, RunId};
 use crate::machine::base::BaseError;
@@ -14,7 +16,7 @@ use crate::machine::limits::FEEDBACK_BATCH_MAX;
 use crate::machine::row::{Fate, FeedbackRow, FeedbackState, LedgerRow};
 use crate::planted::{self, Bug};
 
-/// Writes down how a run ended, for JobClients of a group.
+/// Writes the feedback of a finished run for a group of JobClients.
 pub(in crate::machine) fn write(
     change: &mut Change<'_>,
     client_group: &NodeGroup,
@@ -65,7 +67,7 @@ fn is_told(ended: &LedgerRow) -> bool {
     }
 }
 
-/// Takes feedback away; what became of it is for the caller to count.
+/// Removes a feedback item. The caller must count the reason (acknowledged, expired and so on).
 pub(in crate::machine) fn forget(
     change: &mut Change<'_>,
     client_group: &NodeGroup,
@@ -79,7 +81,8 @@ pub(in crate::machine) fn forget(
     change.delete(Key::Feedback(client_group.clone(), run))
 }
 
-/// The runs that an operator means, as many as one command may be about. The index shows them as they were before it.
+/// Returns the runs that an operator's selection covers, up to the batch limit. It reads the index, which
+/// shows the state before this command.
 pub(in crate::machine) fn chosen(
     change: &Change<'_>,
     client_group: &NodeGroup,

@@ -1,4 +1,4 @@
-//! What becomes of a run that would be dispatched if its job were not suspended, and of one whose job is resumed.
+//! Suspends the runs of a suspended job, and restores them when the job is resumed.
 
 use crate::domain::{JobId, RunId};
 use crate::machine::base::BaseError;
@@ -9,7 +9,7 @@ use crate::machine::queue::{revision, ripen};
 use crate::machine::row::{Fate, LiveRun, LiveState, SkipReason};
 use crate::planted::{self, Bug};
 
-/// Whether nothing of this run may be dispatched.
+/// Whether the job's suspension prevents this run from being dispatched.
 pub(in crate::machine) fn is_held(
     change: &Change<'_>,
     job: JobId,
@@ -19,7 +19,7 @@ pub(in crate::machine) fn is_held(
     Ok(suspended && !live.despite_suspend && !planted::is(Bug::RetryOfSuspended))
 }
 
-/// Holds a run that waits or is ready; of a periodic job it ends.
+/// Suspends a waiting or ready run. The run of a periodic job ends instead.
 pub(in crate::machine) fn run(
     change: &mut Change<'_>,
     id: RunId,
@@ -33,7 +33,7 @@ pub(in crate::machine) fn run(
     change.put_live(id, live)
 }
 
-/// The state in which a run is held that would be in this one.
+/// Returns the suspended state that corresponds to `state`.
 pub(in crate::machine) fn held(state: &LiveState) -> LiveState {
     match state {
         LiveState::Waiting { until } => LiveState::Suspended { until: Some(*until) },
@@ -48,7 +48,8 @@ fn end_of_periodic(change: &mut Change<'_>, id: RunId, live: LiveRun) -> Result<
     end::run(change, id, live, End::without_result(fate, "its job was suspended"))
 }
 
-/// Lets a held run go on where it was: what fell due meanwhile ripens, late or not.
+/// Returns a suspended run to its previous state. If its wait ended during the suspension, the run becomes
+/// due now.
 pub(in crate::machine) fn release(
     change: &mut Change<'_>,
     id: RunId,

@@ -1,8 +1,9 @@
-//! Settles the due instants of a periodic job: each gets a run, or the reason why not.
+//! Settles the due occurrences of a periodic job: each one either gets a run or is recorded as skipped, with
+//! a reason.
 //!
-//! What ripens no more than `misfire_after` late runs, late or not. What ripens later than that is a misfire, and of
-//! those only the last ones run, as many as the policy wants. An instant of a job that relies on its previous cycle is
-//! skipped while a run of it is live. Skipped neighbours share one ledger row.
+//! An occurrence that is at most `misfire_after` late gets a run. A later one is a misfire, and the misfire
+//! policy determines how many of the most recent misfires run. A job that relies on its previous cycle skips
+//! occurrences while it has an active run. Consecutive skipped occurrences share one history row.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,7 +19,8 @@ use crate::machine::limits::LIVE_RUNS_MAX;
 use crate::machine::row::{Fate, JobRow, LedgerRow, LiveState, PeriodicRow, Rhythm, SkipReason};
 use crate::planted::{self, Bug};
 
-/// Settles up to `budget` due instants of a job; returns how many it settled.
+/// Settles a job's due occurrences in at most `budget` steps, each of which creates a run or skips a range.
+/// Returns the number of steps.
 pub(in crate::machine) fn settle(
     change: &mut Change<'_>,
     id: JobId,
@@ -37,7 +39,8 @@ pub(in crate::machine) fn settle(
     Ok(steps)
 }
 
-/// Settles whatever is due, since what follows ends the job's rhythm: no plan that the misfire policy may wait for comes.
+/// Settles all due occurrences before the caller stops the recurrence. No further plan will arrive, so the
+/// misfire policy must decide without waiting for one.
 pub(in crate::machine) fn settle_before_the_end(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
     let mut settling = Settling::of(id, &job, &row);
@@ -49,7 +52,7 @@ pub(in crate::machine) fn settle_before_the_end(change: &mut Change<'_>, id: Job
     end::settle_or_end(change, id, settling.row)
 }
 
-/// Writes down the instants of a grid that fell due while its job was suspended, as one range.
+/// Skips, as one range, the occurrences of a repeat job that fell due while the job was suspended.
 pub(in crate::machine) fn skip_suspended(
     change: &mut Change<'_>,
     id: JobId,
@@ -65,7 +68,7 @@ pub(in crate::machine) fn skip_suspended(
     skip(change, id, spec, row, SkippedRange { first, last, count }, SkipReason::Suspended)
 }
 
-/// Writes a range of instants down as skipped.
+/// Records a range of occurrences as skipped.
 pub(in crate::machine) fn skip(
     change: &mut Change<'_>,
     id: JobId,
@@ -105,10 +108,11 @@ pub(in crate::machine) fn skip(
     change.put_ledger(run, ledger)
 }
 
-/// A range grows no longer than this, since it is forgotten as old as it began.
+/// How long a skipped range may keep growing. Retention cleanup measures the age of a range from when its row
+/// was created.
 const RANGE_MAX: Millis = Millis::from_secs(3600);
 
-/// Lengthens an earlier range of the same kind; false if its row has expired or began too long ago.
+/// Extends an earlier skipped range. Returns false if its row has been purged or is too old.
 fn extend(change: &mut Change<'_>, run: RunId, range: SkippedRange) -> Result<bool, BaseError> {
     let Some(row) = change.ledger(run)? else { return Ok(false) };
     let Fate::Skipped { reason, count, .. } = row.fate else { return Ok(false) };
@@ -120,15 +124,16 @@ fn extend(change: &mut Change<'_>, run: RunId, range: SkippedRange) -> Result<bo
     Ok(true)
 }
 
+/// Settles the occurrences of one job on a working copy of its periodic row.
 struct Settling {
     id: JobId,
-    /// The newest.
+    /// The job's newest revision.
     revision: u32,
     spec: Arc<JobSpec>,
     row: PeriodicRow,
 }
 
-/// What becomes of the next instants.
+/// The decision for the next occurrences.
 enum Verdict {
     Run,
     Skip(u64, SkipReason),
@@ -141,7 +146,8 @@ impl Settling {
         Settling { id, revision: job.revision, spec: Arc::clone(&job.spec), row: row.clone() }
     }
 
-    /// Settles the next instants that share a verdict; false when none is due or decided.
+    /// Settles the next occurrences that share a decision. Returns false if none is due or the decision needs
+    /// another plan.
     fn step(&mut self, change: &mut Change<'_>) -> Result<bool, BaseError> {
         let Some(instant) = self.row.ripens_at().filter(|instant| *instant <= change.now()) else {
             return Ok(false);
@@ -181,7 +187,7 @@ impl Settling {
         Verdict::Run
     }
 
-    /// How many instants are before `limit`, and whether the look-ahead ends there, so that there may be more.
+    /// Counts the occurrences before `limit`, and reports whether there may be more beyond the look-ahead.
     fn missed(&self, limit: Timestamp) -> Missed {
         match &self.row.rhythm {
             Rhythm::Planned { ahead, ended, .. } => {
@@ -195,7 +201,7 @@ impl Settling {
         }
     }
 
-    /// How many instants are due and not misfired from the next one on.
+    /// Returns how many due occurrences, starting with the next one, can be skipped in one step.
     fn due(&self, now: Timestamp) -> u64 {
         match &self.row.rhythm {
             Rhythm::Planned { .. } | Rhythm::Stopped { .. } => 1,
@@ -240,7 +246,8 @@ impl Settling {
         }
     }
 
-    /// What stalled is decided as if the rhythm ended with the look-ahead; false if nothing did.
+    /// Lets a stalled recurrence be decided as if it ended with its look-ahead. Returns false if it was not
+    /// stalled.
     fn decide_without_a_plan(&mut self) -> bool {
         match &mut self.row.rhythm {
             Rhythm::Planned { ended, stalled, .. } if *stalled => {
@@ -258,7 +265,7 @@ impl Settling {
     }
 }
 
-/// Goes over the next `count` instants; returns the last of them.
+/// Advances past the next `count` occurrences and returns the last of them.
 fn advance(row: &mut PeriodicRow, count: u64) -> Timestamp {
     match &mut row.rhythm {
         Rhythm::Planned { ahead, .. } => advance_planned(ahead, count),
@@ -268,7 +275,8 @@ fn advance(row: &mut PeriodicRow, count: u64) -> Timestamp {
             *remaining = if last.has_after(*interval) {
                 remaining.map(|left| left.saturating_sub(count))
             } else {
-                // Time ends before the next instant; it would be the last one again and again.
+                // The next occurrence would exceed the largest timestamp. Saturating would repeat that
+                // timestamp forever.
                 Some(0)
             };
             last
@@ -278,8 +286,8 @@ fn advance(row: &mut PeriodicRow, count: u64) -> Timestamp {
 }
 
 fn advance_planned(ahead: &mut VecDeque<Timestamp>, count: u64) -> Timestamp {
-    let count = usize::try_from(count).expect("a look-ahead is short");
-    ahead.drain(..count).next_back().expect("only instants that are there are settled")
+    let count = usize::try_from(count).expect("the look-ahead length fits in usize");
+    ahead.drain(..count).next_back().expect("the look-ahead contains the occurrences that are being settled")
 }
 
 struct Missed {
@@ -287,14 +295,14 @@ struct Missed {
     may_go_on: bool,
 }
 
-/// The instants of a grid that are before `limit`.
+/// Counts the occurrences of a fixed-interval schedule before `limit`.
 fn grid_count(next: Timestamp, interval: Millis, remaining: Option<u64>, limit: Timestamp) -> u64 {
     let span = limit.since(next).get();
     let count = span.div_ceil(interval.get().max(1));
     remaining.map_or(count, |left| left.min(count))
 }
 
-/// How many of the missed instants run, late.
+/// Returns how many of the misfired occurrences the policy runs late.
 pub(in crate::machine) fn kept(policy: MisfirePolicy) -> u64 {
     match policy {
         MisfirePolicy::RunOnceLate => 1,

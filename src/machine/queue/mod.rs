@@ -1,4 +1,5 @@
-//! How runs move: made, ripened, taken back, ended. Each function is one step that several commands share.
+//! The run lifecycle: how runs are created, become due, are reclaimed and end. Each function is a step that
+//! several commands share.
 
 pub(super) mod alive;
 pub(super) mod by_hand;

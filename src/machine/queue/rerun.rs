@@ -1,8 +1,8 @@
 //! Manual retries from feature level 7 on: the link between a run and its retry, and the queue of a job's retries.
 //!
-//! A run leaves the dead queue when its retry is accepted, and returns if the retry ends without having started.
-//! The retry of a job that forbids overlap is queued until all earlier runs of the job have ended, so the first live
-//! run of a job is never a queued one.
+//! A run leaves the dead queue when its retry is accepted, and returns if the retry ends without having
+//! started. If a job forbids overlap, its retry is queued until all earlier runs of the job have ended, so
+//! the first active run of a job is never a queued one.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::machine::key::Key;
 use crate::machine::reply::Refusal;
 use crate::machine::row::{Fate, JobRow, LedgerRow, LiveRun, LiveState, PeriodicRow, Rhythm, Row};
 
-/// Creates the run that repeats `original`. With a planned time it is a retry, without one a trigger.
+/// Creates the run that repeats `original`: a retry if `planned` is given, and a trigger otherwise.
 pub(in crate::machine) fn create(
     change: &mut Change<'_>,
     job: &JobRow,
@@ -50,7 +50,7 @@ pub(in crate::machine) fn ended(
     change.put_ledger_again(run, original, row)
 }
 
-/// Makes the job's first live run ready if it is a queued retry.
+/// Makes the job's first active run ready if it is a queued retry.
 pub(in crate::machine) fn start_next(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
     let (from, to) = (Key::Live(RunId { job, number: 0 }), Key::Live(RunId::of_whole(job)));
     match change.scan(&from, &to, 1)?.pop() {
@@ -63,7 +63,8 @@ pub(in crate::machine) fn start_next(change: &mut Change<'_>, job: JobId) -> Res
     }
 }
 
-/// Lets a periodic job whose schedule is over have several live runs, which only a periodic row can count.
+/// Lets a periodic job whose schedule has ended have several active runs, by recreating the periodic row that
+/// counts them.
 pub(in crate::machine) fn allow_several(
     change: &mut Change<'_>,
     id: JobId,
@@ -81,7 +82,7 @@ pub(in crate::machine) fn allow_several(
     change.put_periodic(id, PeriodicRow { settled, ..row })
 }
 
-/// The last scheduled time in the job's retained history.
+/// Returns the last scheduled time in the job's retained history.
 fn last_occurrence(change: &Change<'_>, job: JobId) -> Result<Option<Timestamp>, BaseError> {
     let (from, to) = (Key::Ledger(RunId { job, number: 0 }), Key::Ledger(RunId::of_whole(job)));
     for row in change.rows_before().scan_back(&from, &to) {
@@ -95,7 +96,8 @@ fn last_occurrence(change: &Change<'_>, job: JobId) -> Result<Option<Timestamp>,
 }
 
 impl LiveState {
-    /// The state of a queued retry. Cluster time never reaches this instant, so only [`start_next`] ends the wait.
+    /// The state of a queued retry. Cluster time never reaches this timestamp, so only [`start_next`] ends
+    /// the wait.
     pub const QUEUED: LiveState = LiveState::Waiting { until: Timestamp::MAX };
 }
 

@@ -1,5 +1,5 @@
-//! Which revision a run runs: the newest, unless it executes since before that came. What executes keeps the
-//! specification that it was dispatched with; what was not dispatched, or is tried again, takes the newest.
+//! Tracks which revision of a job each run uses. An executing run keeps the specification with which it was
+//! dispatched. A run that has not been dispatched yet, or that is retried, uses the newest revision.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use crate::machine::change::Change;
 use crate::machine::key::Key;
 use crate::machine::row::{BodyRow, JobRow, LiveRun};
 
-/// The job is about to have a newer revision than `old`, and the executing run needs its own when it is pushed again.
+/// Retains the specification of `old` before a newer revision replaces it. The executing run needs it if its
+/// push is resent.
 pub(in crate::machine) fn keep_body(
     change: &mut Change<'_>,
     job: JobId,
@@ -23,7 +24,7 @@ pub(in crate::machine) fn keep_body(
     change.put_body(job, live.revision, BodyRow { users: users + 1, spec: Arc::clone(&old.spec) })
 }
 
-/// One run less uses an old specification; the last one takes it away.
+/// Decrements the reference count of an old specification, and deletes it when the count reaches zero.
 pub(in crate::machine) fn release_body(
     change: &mut Change<'_>,
     job: JobId,
@@ -39,7 +40,7 @@ pub(in crate::machine) fn release_body(
     }
 }
 
-/// The run executes no more and will be dispatched again.
+/// Moves a run to the newest revision after its execution has ended and before it is dispatched again.
 pub(in crate::machine) fn take_newest(
     change: &mut Change<'_>,
     run: RunId,
@@ -51,8 +52,9 @@ pub(in crate::machine) fn take_newest(
     Ok(())
 }
 
-/// What a run keeps of its specification, of another one. Its instant is its own, and so is its node group once it has
-/// executed there: what was dispatched is counted where it was, and is tried again where it was.
+/// Copies the fields that a run caches from a specification. The due time does not change. Neither does the
+/// node group once the run has executed, so that a run is counted and retried in the group in which it was
+/// dispatched.
 pub(in crate::machine) fn adopt(live: &mut LiveRun, spec: &JobSpec, revision: u32) {
     live.revision = revision;
     if live.executions == 0 {

@@ -1,4 +1,4 @@
-//! A run that waited falls due: it is ready, unless it may no longer start.
+//! Handles a waiting run that becomes due: the run becomes ready, or is skipped if it is too late to start.
 
 use crate::domain::RunId;
 use crate::machine::base::BaseError;
@@ -24,7 +24,7 @@ pub(in crate::machine) fn run(
     change.put_live(id, live)
 }
 
-/// Whether a one-shot job's instant passed while nobody could see it.
+/// Returns the reason to skip a run that is processed too late: a passed start deadline or a misfire.
 fn too_late(change: &Change<'_>, run: RunId, live: &LiveRun) -> Result<Option<SkipReason>, BaseError> {
     let now = change.now();
     if live.is_too_late(now) {

@@ -1,4 +1,4 @@
-//! Makes what a job's schedule asks for: the run of a one-shot job, the rhythm of a periodic one.
+//! Starts a job's schedule by creating the run of a one-shot job or the recurrence of a periodic job.
 
 use std::collections::VecDeque;
 
@@ -11,15 +11,15 @@ use crate::machine::queue::hold;
 use crate::machine::row::{LiveRun, LiveState, PeriodicRow, Rhythm};
 use crate::planted::{self, Bug};
 
-/// Where a job goes on.
+/// The state from which a job's schedule starts.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::machine) struct From {
     pub(in crate::machine) revision: u32,
     pub(in crate::machine) schedule_revision: u32,
     pub(in crate::machine) number: u64,
-    /// Runs of older revisions that still execute.
+    /// The number of runs of older revisions that are still executing.
     pub(in crate::machine) live: u32,
-    /// The job is suspended, so that nothing of it may be dispatched.
+    /// Whether the job is suspended, so that none of its runs may be dispatched.
     pub(in crate::machine) suspended: bool,
 }
 
@@ -29,7 +29,7 @@ impl From {
     }
 }
 
-/// Starts a job's schedule now. A one-shot job must have nothing live.
+/// Starts a job's schedule now. A one-shot job must have no active run.
 pub(in crate::machine) fn job(
     change: &mut Change<'_>,
     id: JobId,
@@ -56,7 +56,7 @@ pub(in crate::machine) fn job(
     change.put_periodic(id, periodic(now, spec, rhythm, from))
 }
 
-/// A rhythm of which nothing is settled.
+/// Returns the periodic row of a recurrence that has no settled occurrences yet.
 pub(in crate::machine) fn periodic(
     now: Timestamp,
     spec: &JobSpec,
@@ -86,12 +86,13 @@ fn one_shot(change: &mut Change<'_>, run: RunId, spec: &JobSpec, due: Timestamp,
     change.put_new_live(run, live_run(change.now(), spec, revisions, due, state));
 }
 
-/// Ready if it is due, else waiting.
+/// Returns the initial state of a run: ready if it is due, otherwise waiting.
 pub(in crate::machine) fn state_at(now: Timestamp, due: Timestamp) -> LiveState {
     if due <= now { LiveState::Ready { since: now } } else { LiveState::Waiting { until: due } }
 }
 
-/// A run that was never executed, of a revision whose schedule came with the second one.
+/// Returns a run that has not been executed yet. `schedule_revision` is the revision that introduced its
+/// schedule.
 pub(in crate::machine) fn live_run(
     now: Timestamp,
     spec: &JobSpec,

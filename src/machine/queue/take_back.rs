@@ -1,4 +1,5 @@
-//! Takes an execution back from a TaskTracker: the run is ready again, or it has had enough.
+//! Handles executions that end without a result because they are reclaimed or returned. The run becomes ready
+//! again, or ends if it may not have another attempt.
 
 use crate::domain::RunId;
 use crate::machine::base::BaseError;
@@ -42,7 +43,8 @@ pub(in crate::machine) fn reclaim(
     }
 }
 
-/// Puts a run back to the head of its queue. Only what `began` is an attempt; neither is a retry or a reclaim.
+/// Returns a run to its position in the ready queue. The execution counts as an attempt only if it `began`,
+/// and never as a retry or a reclaim.
 pub(in crate::machine) fn give_back(
     change: &mut Change<'_>,
     run: RunId,
@@ -79,7 +81,7 @@ fn make_ready(change: &mut Change<'_>, run: RunId, mut live: LiveRun) -> Result<
     change.put_live(run, live)
 }
 
-/// Writes the current execution down as ended.
+/// Records the current execution as a finished attempt.
 pub(in crate::machine) fn end_attempt(
     change: &Change<'_>,
     live: &mut LiveRun,
@@ -91,7 +93,7 @@ pub(in crate::machine) fn end_attempt(
     if live.attempts.len() == ATTEMPTS_KEPT {
         live.attempts.remove(0);
     }
-    // Most runs have one.
+    // Most runs have only one attempt, so do not over-allocate.
     live.attempts.reserve_exact(1);
     live.attempts.push(Attempt {
         execution,
