@@ -1,4 +1,4 @@
-//! The audit: who changed what, the newest first.
+//! Lists the audit log, newest record first.
 
 use super::SCANNED_MAX;
 use super::filter::Span;
@@ -10,20 +10,21 @@ use crate::machine::query::Page;
 use crate::machine::row::Row;
 use crate::machine::rows::Rows;
 
-/// Which records to list; what is not given matches all.
+/// Selects audit records. A field that is not set matches every record.
 #[derive(Clone, Debug, Default)]
 pub struct AuditFilter {
-    /// The name or the id of a token, `owner` or `anybody`.
+    /// The name or id of a token, or `owner` or `anybody`.
     pub by: Option<String>,
-    /// The words of the command line that do it, or one of them.
+    /// The CLI subcommand of the operation, or one word of it.
     pub what: Option<String>,
     pub node_group: Option<NodeGroup>,
-    /// To what it was done: a job with its runs, a task, a TaskTracker, a token by its id or name, a JobTracker.
+    /// The target of the operation: a job (including its runs), a task id, a TaskTracker, a token's id or
+    /// name, or a JobTracker.
     pub target: Option<String>,
     pub at: Span,
 }
 
-/// A record with its number.
+/// An audit record with its sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditView {
     pub number: u64,
@@ -31,10 +32,11 @@ pub struct AuditView {
 }
 
 impl Rows<'_> {
-    /// The records before `before` that match, the newest first. A page may be short, even empty, before the end.
+    /// Returns the matching records before `before`, newest first. A page other than the last may be short or
+    /// even empty.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the base store cannot be read.
     pub fn audit(
         &self,
         filter: &AuditFilter,
@@ -47,7 +49,7 @@ impl Rows<'_> {
             let (Key::Audit(number), Row::Audit(row)) = row? else { continue };
             page.next = Some(number);
             if filter.at.from.is_some_and(|from| row.at < from) {
-                // All that follow are older.
+                // All remaining records are older still.
                 page.next = None;
                 return Ok(page);
             }

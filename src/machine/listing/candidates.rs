@@ -1,4 +1,5 @@
-//! The jobs that a list has to look at, by their signs: as many as it shows, or a few more.
+//! Uses the secondary index to narrow a job listing to candidates: all matching jobs, and possibly a few
+//! others.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -11,21 +12,21 @@ use crate::domain::JobId;
 use crate::machine::catalogue::{IdSet, Outcome, Sign, Signs};
 use crate::machine::job_view::JobState;
 
-/// Jobs that have a sign of each sort that is asked for.
+/// The intersection of one id set for each indexed condition of the filter.
 pub(super) struct Candidates {
     all_of: Vec<AnyOf>,
     order: Order,
 }
 
-/// What is in any of some sets, in the order of a list.
+/// The union of several id sets, iterated in list order with a k-way merge.
 pub(super) struct AnyOf {
     sets: Vec<Arc<IdSet>>,
-    /// What comes next in each set, the first of them on top.
+    /// A min-heap of the next element of each set.
     heads: BinaryHeap<Reverse<(Step, usize)>>,
     order: Order,
 }
 
-/// A job's place in the order of a list: it only grows.
+/// A job id, transformed so that it increases in list order.
 type Step = u64;
 
 fn step_of(job: u64, order: Order) -> Step {
@@ -36,7 +37,7 @@ fn step_of(job: u64, order: Order) -> Step {
 }
 
 impl Candidates {
-    /// `None` if the filter asks for nothing that the signs tell: then all jobs have to be looked at.
+    /// Returns `None` if the filter has no indexed condition. The listing must then scan all jobs.
     pub(super) fn new(
         signs: &[&Signs],
         filter: &JobFilter,
@@ -72,14 +73,14 @@ impl Candidates {
                     noted.live.get(state).map(|jobs| vec![Arc::clone(jobs)])
                 }
             });
-            // Of the live ones there may be too many to be noted.
+            // Skip this condition if a requested state had too many active jobs for the snapshot.
             all_of.extend(sets.collect::<Option<Vec<_>>>().map(|sets| sets.concat()));
         }
         let all_of: Vec<AnyOf> = all_of.into_iter().map(|sets| AnyOf::new(sets, order)).collect();
         (!all_of.is_empty()).then_some(Candidates { all_of, order })
     }
 
-    /// All that come after this job.
+    /// Iterates over the candidates that follow `last`.
     pub(super) fn after(mut self, last: Option<JobId>) -> impl Iterator<Item = JobId> {
         let order = self.order;
         let mut next = last.map_or(Some(0), |job| step_of(job.as_u64(), order).checked_add(1));
@@ -90,7 +91,7 @@ impl Candidates {
         })
     }
 
-    /// The first one that is in all of them and not before `step`.
+    /// Returns the first id at or after `sort_key` that is in all sets.
     fn next_at(&mut self, mut step: Step) -> Option<Step> {
         loop {
             let from = step;
@@ -111,7 +112,7 @@ impl AnyOf {
         AnyOf { heads: heads.collect(), sets, order }
     }
 
-    /// All of it from `first` on, each once.
+    /// Iterates over the union from `first` on, without duplicates.
     pub(super) fn all_from(mut self, first: u64) -> impl Iterator<Item = u64> {
         let order = self.order;
         let mut next = Some(step_of(first, order));

@@ -1,5 +1,6 @@
-//! What the indexes count, noted for whoever reads the rows of the same moment. As long as there are groups and TaskTrackers,
-//! and in memory all of it: it is noted while others wait.
+//! Snapshots of the counts in the in-memory indexes, for use with a row snapshot of the same moment. Writers
+//! are blocked while a snapshot is taken, so it reads only memory and its cost depends only on the number of
+//! groups and TaskTrackers.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,26 +14,27 @@ use crate::machine::row::{Row, TrackerRow};
 use crate::machine::rows::Rows;
 use crate::machine::tables::Tables;
 
-/// Groups whose ready runs are noted one by one; with more, nobody is told their numbers in passing.
+/// The maximum number of groups whose ready counts are captured. With more groups, the ready counts are
+/// omitted.
 const READY_GROUPS_MAX: usize = 1_000;
 
-/// What executes, and what is ready.
+/// The numbers of executing and ready runs.
 #[derive(Clone, Debug, Default)]
 pub struct Busy {
-    /// Of the sessions that execute something.
+    /// Executing runs per session. Idle sessions are omitted.
     executing: BTreeMap<SessionId, usize>,
     ready: Option<BTreeMap<NodeGroup, usize>>,
 }
 
-/// What lives of each group.
+/// The numbers of active runs in each node group.
 #[derive(Clone, Debug, Default)]
 pub struct Counted {
     pub(super) busy: Busy,
-    /// All but what executes.
+    /// The counts per group, without the executing runs.
     pub(super) groups: BTreeMap<NodeGroup, GroupCounts>,
 }
 
-/// A TaskTracker as the tables know it.
+/// A TaskTracker's row with its number of executing runs.
 #[derive(Clone, Debug)]
 pub struct TrackerView {
     pub node_group: NodeGroup,
@@ -42,7 +44,7 @@ pub struct TrackerView {
 }
 
 impl Tables {
-    /// What the indexes know of what is busy now.
+    /// Captures the current numbers of executing and ready runs.
     pub fn busy(&self) -> Busy {
         let groups = self.indexes().ready_groups().take(READY_GROUPS_MAX + 1);
         let ready: BTreeMap<_, _> = groups.map(|(group, ready)| (group.clone(), ready.len())).collect();
@@ -52,7 +54,7 @@ impl Tables {
         }
     }
 
-    /// What the indexes count now.
+    /// Captures the current counts of all groups.
     pub fn counted(&self) -> Counted {
         let counts = |group: &NodeGroup| (group.clone(), self.indexes().group_but_for_executing(group));
         Counted { busy: self.busy(), groups: self.indexes().groups().into_iter().map(counts).collect() }
@@ -60,22 +62,22 @@ impl Tables {
 }
 
 impl Busy {
-    /// How many runs of a group are ready, if that was noted.
+    /// Returns the number of ready runs in a group, if the snapshot contains ready counts.
     pub fn ready(&self, group: &NodeGroup) -> Option<usize> {
         self.ready.as_ref().map(|ready| ready.get(group).copied().unwrap_or_default())
     }
 }
 
 impl Rows<'_> {
-    /// All TaskTrackers that are known, online or not.
+    /// Returns all known TaskTrackers, both online and offline.
     ///
     /// # Errors
-    /// If the disk fails; so for all reads here.
+    /// Fails if the base store cannot be read, as do the other reads in this module.
     pub fn trackers(&self, busy: &Busy) -> Result<Vec<TrackerView>, BaseError> {
         self.trackers_between(&Key::first_tracker(), &Key::first_group(), busy)
     }
 
-    /// The same of one group.
+    /// Returns the known TaskTrackers of one group.
     pub fn trackers_of(&self, group: &NodeGroup, busy: &Busy) -> Result<Vec<TrackerView>, BaseError> {
         let (from, to) = Key::trackers_of(group);
         self.trackers_between(&from, &to, busy)

@@ -1,4 +1,4 @@
-//! Runs that ended, in the order of their ends.
+//! Iterates over finished runs in the order in which they ended.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -18,36 +18,38 @@ use crate::machine::key::Key;
 use crate::machine::row::Row;
 use crate::machine::rows::Rows;
 
-/// The key of a table that orders finished runs by their end.
+/// Builds a key of a table that orders finished runs by end time.
 type Table = fn(NodeGroup, Timestamp, RunId) -> Key;
-/// Every finished run is in one of these, and has the same place in either.
+/// Every finished run is in exactly one of these tables, and has the same cursor in either.
 const TABLES: [Table; 2] = [Key::Finished, Key::DeadRun];
 
 type Places<'a> = Box<dyn Iterator<Item = Result<EndPlace, BaseError>> + 'a>;
 
-/// Where a run is in the order of ends: by time, then with those that the same command ended.
+/// The position of a run in end order: by end time, then by the batch of runs that one command ended, then by
+/// id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EndPlace {
     pub(super) at: Timestamp,
-    /// The first of those that ended together.
+    /// The first run of the batch.
     pub(super) first: RunId,
     pub(super) run: RunId,
 }
 
 impl EndPlace {
-    /// Before whatever ended at this time, and after all that ended before.
+    /// Returns the cursor that precedes all runs that ended at `at` and follows all runs that ended earlier.
     pub(super) fn start_of(at: Timestamp) -> EndPlace {
         EndPlace { at, ..EndPlace::default() }
     }
 
-    /// The words of its text.
+    /// Parses the three fields of the text form.
     pub(super) fn parse(at: &str, first: &str, run: &str) -> Result<EndPlace, ParsePlaceError> {
         Ok(EndPlace { at: time(at)?, first: read(first)?, run: read(run)? })
     }
 }
 
 impl Rows<'_> {
-    /// The runs of some groups that ended at `from` or later and are before `before`, the newest end first.
+    /// Iterates, newest first, over the runs of `groups` that ended at or after `from` and precede the cursor
+    /// `before`.
     pub(super) fn ended_before(
         &self,
         groups: &[NodeGroup],
@@ -59,7 +61,7 @@ impl Rows<'_> {
         merged(lists.map(Iterator::peekable).collect(), |one, other| other.cmp(one))
     }
 
-    /// The same for one group in one table.
+    /// Like [`Self::ended_before`], for one group in one table.
     fn newest_in<'a>(
         &'a self,
         table: Table,
@@ -67,7 +69,7 @@ impl Rows<'_> {
         from: Timestamp,
         before: EndPlace,
     ) -> Places<'a> {
-        // Up to and with the row that the place is in.
+        // Include the row that contains the cursor.
         let next = RunId { number: before.first.number.saturating_add(1), ..before.first };
         let (from, to) =
             (table(group.clone(), from, RunId::default()), table(group.clone(), before.at, next));
@@ -75,8 +77,9 @@ impl Rows<'_> {
         Box::new(ended.filter(move |place| place.as_ref().map_or(true, |place| *place < before)))
     }
 
-    /// The same of those that ended in one of these ways: only times at which there were some are looked at. `None` as long as
-    /// these are not known. The dead-run table has no such times, and is read for `dead_groups`.
+    /// Like [`Self::ended_before`], but reads only the timestamps at which the secondary index has a run with
+    /// one of `outcomes`. Returns `None` while that index is not available. The index does not cover the
+    /// dead-run table, which is read for `dead_groups`.
     pub(super) fn ended_so_before<'a>(
         &'a self,
         outcomes: &[Outcome],
@@ -102,7 +105,7 @@ impl Rows<'_> {
         Some(Box::new(merged(lists, |one, other| other.cmp(one))))
     }
 
-    /// The runs that are after `after` and ended before `to`, the oldest end first.
+    /// Iterates, oldest first, over the runs that follow the cursor `after` and ended before `to`.
     pub(super) fn ended_after(
         &self,
         groups: &[NodeGroup],
@@ -121,7 +124,7 @@ impl Rows<'_> {
     }
 }
 
-/// The runs of a row in their order. The end of a job itself is no run.
+/// Returns the cursors of an index row's runs in ascending order, without the end markers of jobs.
 fn runs(row: Result<(Key, Row), BaseError>) -> Vec<Result<EndPlace, BaseError>> {
     let row = match row {
         Ok((Key::DeadRun(_, at, run), _)) => return vec![Ok(EndPlace { at, first: run, run })],
@@ -134,7 +137,7 @@ fn runs(row: Result<(Key, Row), BaseError>) -> Vec<Result<EndPlace, BaseError>> 
     runs.map(|run| Ok(EndPlace { at, first, run })).collect()
 }
 
-/// Several lists that are in this order as one; what failed comes first.
+/// Merges lists that are sorted by `order`. An error is returned before any further run.
 fn merged<I: Iterator<Item = Result<EndPlace, BaseError>>>(
     mut lists: Vec<Peekable<I>>,
     order: impl Fn(&EndPlace, &EndPlace) -> Ordering,

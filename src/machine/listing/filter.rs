@@ -1,10 +1,10 @@
-//! Which jobs a list shows.
+//! The filter of a job listing.
 
 use crate::domain::{Identity, JobId, JobType, Kind, NodeGroup, TaskId, Timestamp};
 use crate::machine::job_view::JobState;
 use crate::machine::row::JobRow;
 
-/// A time from `from` up to but without `to`; what is not given is open.
+/// The half-open time range `from..to`. A bound that is not set is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Span {
     pub from: Option<Timestamp>,
@@ -20,28 +20,29 @@ impl Span {
         self.from.is_none() && self.to.is_none()
     }
 
-    /// Whether the time is within; one that there is not is within an open span only.
+    /// Whether an optional time is in the range. A missing time matches only an unbounded range.
     fn admits(self, at: Option<Timestamp>) -> bool {
         self.is_open() || at.is_some_and(|at| self.contains(at))
     }
 }
 
-/// Which jobs to list; what is not given matches all.
+/// Selects jobs. A field that is not set matches every job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobFilter {
-    /// Empty matches all.
+    /// An empty list matches every job.
     pub ids: Vec<JobId>,
     pub node_group: Option<NodeGroup>,
     pub task_id: Option<TaskId>,
     pub task_id_prefix: String,
     pub job_type: Option<JobType>,
-    /// Empty matches all.
+    /// An empty list matches every kind.
     pub kinds: Vec<Kind>,
     pub priority_min: Option<i32>,
     pub priority_max: Option<i32>,
-    /// Empty matches all; an ended state matches any fate of its sort.
+    /// An empty list matches every state. Final states are compared by variant only, so any skip reason
+    /// matches.
     pub states: Vec<JobState>,
-    /// Which TaskTracker executes it, or executed it last.
+    /// The TaskTracker that is executing the job or executed it last.
     pub tracker: Option<Identity>,
     pub created: Span,
     pub updated: Span,
@@ -49,7 +50,7 @@ pub struct JobFilter {
     pub ended: Span,
 }
 
-/// What an entry of a list says beside its job.
+/// The filterable attributes of a list entry that are not in its job row.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct About<'a> {
     pub(super) due: Option<Timestamp>,
@@ -58,23 +59,23 @@ pub(super) struct About<'a> {
 }
 
 impl JobFilter {
-    /// Whether it matches all jobs.
+    /// Whether the filter matches all jobs.
     pub(super) fn is_open(&self) -> bool {
         *self == JobFilter::default()
     }
 
-    /// Whether only jobs that live match: a state is asked for that no other has.
+    /// Whether the filter selects only states of active jobs.
     pub(super) fn is_of_living(&self) -> bool {
         let lives = |state: &JobState| !matches!(state, JobState::Ended(_));
         !self.states.is_empty() && self.states.iter().all(lives)
     }
 
-    /// Whether it matches all jobs of a group, or all.
+    /// Whether the filter has no condition other than the node group.
     pub(super) fn is_open_but_for_group(&self) -> bool {
         JobFilter { node_group: None, ..self.clone() }.is_open()
     }
 
-    /// What the job alone tells.
+    /// Checks the conditions that depend only on the job row.
     pub(super) fn matches_job(&self, id: JobId, row: &JobRow) -> bool {
         let spec = &row.spec;
         (self.ids.is_empty() || self.ids.contains(&id))
@@ -89,7 +90,7 @@ impl JobFilter {
             && self.updated.contains(row.updated)
     }
 
-    /// What the entry tells.
+    /// Checks the conditions that depend on the entry's state and run.
     pub(super) fn matches_entry(&self, state: JobState, about: About<'_>) -> bool {
         self.matches_state(state)
             && self.tracker.as_ref().is_none_or(|tracker| about.tracker == Some(tracker))

@@ -1,4 +1,4 @@
-//! Node groups with their counts, and what ended in them. As long as there are groups, not jobs.
+//! Lists node groups with their counts. The cost depends on the number of groups, not on the number of jobs.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -11,27 +11,27 @@ use crate::machine::key::Key;
 use crate::machine::row::{GroupRow, Hold, Row};
 use crate::machine::rows::Rows;
 
-/// A node group.
+/// A node group with its counts.
 #[derive(Clone, Debug)]
 pub struct GroupView {
     pub node_group: NodeGroup,
-    /// What lives now.
+    /// The current numbers of active runs.
     pub live: GroupCounts,
-    /// Since the cluster began.
+    /// Totals since the cluster was created.
     pub counters: GroupRow,
     pub trackers_online: u32,
     pub trackers_offline: u32,
-    /// Executions that its online TaskTrackers run at most.
+    /// The total concurrency of the group's online TaskTrackers.
     pub slots: u64,
-    /// Who paused it, if it is paused.
+    /// The operator and reason of the pause, if the group is paused.
     pub paused: Option<Hold>,
 }
 
 impl Rows<'_> {
-    /// All node groups that are known: by a job, a counter, a TaskTracker or a pause.
+    /// Returns every node group that has a job, counters, a TaskTracker or a pause.
     ///
     /// # Errors
-    /// If the disk fails; so for all reads here.
+    /// Fails if the base store cannot be read.
     pub fn groups(&self, counted: &Counted) -> Result<Vec<GroupView>, BaseError> {
         let mut found = BTreeMap::<NodeGroup, GroupView>::new();
         let mut view = |group: NodeGroup, change: &dyn Fn(&mut GroupView)| {
@@ -64,7 +64,7 @@ impl Rows<'_> {
         Ok(found.into_values().collect())
     }
 
-    /// The groups in which runs may have ended.
+    /// Returns the groups that may have finished runs.
     pub(super) fn groups_with_history(&self, only: Option<&NodeGroup>) -> Result<Vec<NodeGroup>, BaseError> {
         if let Some(only) = only {
             return Ok(vec![only.clone()]);

@@ -1,4 +1,4 @@
-//! Lists of jobs and of runs: all jobs, and the queues, each in its own order.
+//! Paginated listings of all jobs and of each queue. Every queue has its own order.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -21,62 +21,65 @@ use crate::machine::rows::Rows;
 use crate::machine::tables::Tables;
 use crate::planted::{self, Bug};
 
-/// What a list goes over, and in which order.
+/// The collection that a listing reads, which also determines its order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Queue {
     /// All jobs, by id.
     #[default]
     Jobs,
-    /// Runs and instants that are not due, and runs that wait for a retry: by the time at which they ripen.
+    /// Runs and occurrences that are not due yet, and runs that wait for a retry, by the time at which they
+    /// become due.
     Waiting,
     /// Runs that may be dispatched: by node group, then in the order of dispatch (LTS's executable queue).
     Ready,
-    /// Runs that execute: by the start of their execution.
+    /// Executing runs, by the start of their execution.
     Executing,
-    /// Cron jobs that live, by id.
+    /// Active cron jobs, by id.
     Cron,
-    /// Repeat jobs that live, by id.
+    /// Active repeat jobs, by id.
     Repeat,
-    /// Runs that ended, the newest end first.
+    /// Finished runs, most recently ended first.
     Finished,
-    /// Dead runs that were neither retried nor dismissed, the newest end first.
+    /// Dead runs that were neither retried nor dismissed, most recently ended first.
     Dead,
 }
 
-/// What is asked for.
+/// A request for one page of a listing.
 #[derive(Clone, Debug, Default)]
 pub struct JobList {
     pub queue: Queue,
     pub filter: JobFilter,
-    /// Of what is listed by id or by its start.
+    /// Applies only to the queues that are ordered by id or by execution start.
     pub order: Order,
-    /// Where the page before ended. A place of another queue's order is taken for the beginning: whoever hands out places sees
-    /// to that.
+    /// The cursor of the previous page. A cursor of another queue type restarts the listing, so the code that
+    /// issues page tokens must prevent such a mismatch.
     pub after: Option<Place>,
     pub limit: usize,
 }
 
-/// A row of a list: a job, and in the queues of runs the run that is meant.
+/// An entry of a listing: a job and, in a queue of runs, one of its runs.
 #[derive(Clone, Debug)]
 pub struct Entry {
     pub view: JobView,
-    /// Its run is the one that the row is about, not only the job's newest.
+    /// Whether the entry stands for the run in `view`. Otherwise it stands for the job, and the run is only
+    /// the job's newest one.
     pub of_run: bool,
 }
 
-/// Entries that are looked at together: what lies together on disk is read together.
+/// The number of candidates per batch. Batching lets rows that are adjacent on disk be read together.
 const BATCH: std::ops::RangeInclusive<usize> = 16..=256;
-/// A row that is looked up costs as much as so many that are read one after the other.
+/// The cost of a point lookup, in units of one sequentially scanned row.
 const LOOKUP_COST: usize = 4;
-/// And a job with its runs.
+/// The cost of loading a job with its runs, in the same units.
 const VIEW_COST: usize = 8;
-/// The most that an entry costs: two rows and a job.
+/// The highest cost of one entry: two lookups and a job view.
 const ENTRY_COST: usize = 2 * LOOKUP_COST + VIEW_COST;
-/// Results and errors of one page, so that its message can be read by whoever takes the usual 4 MiB.
+/// The limit on result and error bytes per page. It keeps a response below gRPC's default message limit of 4
+/// MiB.
 const PAGE_BYTES: usize = 2 << 20;
 
 impl JobList {
-    /// After what to go on, and how far.
+    /// Returns the cursor to continue from and the number of entries to read.
     pub(super) fn reach(&self) -> (Option<&Place>, usize) {
         match &self.after {
             Some(Place::Offset(rows)) => (None, rows.saturating_add(self.limit)),
@@ -86,21 +89,22 @@ impl JobList {
 }
 
 impl Tables {
-    /// A page of a list as it is now: see [`Rows::list`].
+    /// Reads a page from the current state. See [`Rows::list`].
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the base store cannot be read.
     pub fn list(&self, list: &JobList) -> Result<Page<Entry, Place>, BaseError> {
         self.frozen(self.base().frozen()).list(list, self.noted(list))
     }
 }
 
 impl Rows<'_> {
-    /// The entries of a list that come next and match, with what was [noted](Tables::noted) of it when these rows were taken. A
-    /// page may be short, even empty, before the end.
+    /// Returns the next page of matching entries. `snapshot` must be the [index
+    /// snapshot](Tables::list_snapshot) that was taken together with these rows. A page other than the last
+    /// may be short or even empty.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the base store cannot be read.
     pub fn list(&self, list: &JobList, noted: Noted) -> Result<Page<Entry, Place>, BaseError> {
         let mut page = Reader::new(self, list).read(noted)?;
         if planted::is(Bug::ListPagesByOffset) {
@@ -112,19 +116,19 @@ impl Rows<'_> {
     }
 }
 
-/// What may be an entry, by what is known of it so far.
+/// A possible entry, with the data that has been read for it so far.
 #[derive(Clone, Debug)]
 enum Found {
     Job(JobId),
     Stored(JobId, Arc<JobRow>),
     Live(RunId),
-    /// The next instant of a periodic job, which has no run yet.
+    /// The next occurrence of a periodic job, which has no run yet.
     Instant(JobId, Timestamp),
     Ended(RunId),
 }
 
 impl Found {
-    /// What it costs to learn whether it may match, beside a job with its runs.
+    /// The cost of the reads that are needed to filter this candidate, excluding its job view.
     fn cost(&self) -> usize {
         match self {
             Found::Stored(..) => 1,
@@ -141,7 +145,7 @@ impl Found {
     }
 }
 
-/// What one page has looked at.
+/// Builds one page within a read budget.
 struct Reader<'a> {
     rows: &'a Rows<'a>,
     list: &'a JobList,
@@ -156,7 +160,7 @@ impl<'a> Reader<'a> {
     fn new(rows: &'a Rows<'a>, list: &'a JobList) -> Reader<'a> {
         let (after, limit) = list.reach();
         let page = Page { rows: Vec::new(), next: None };
-        // What is shown is free: only what does not match shortens a page.
+        // The budget covers a full page of matches, so only candidates that do not match can shorten a page.
         let budget = limit.saturating_mul(ENTRY_COST).saturating_add(SCANNED_MAX);
         Reader { rows, list, after, limit, budget, bytes: 0, page }
     }
@@ -176,7 +180,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Each returns whether its list was read to its end.
+/// Each of these methods returns whether it reached the end of the listing.
 impl Reader<'_> {
     fn named(&mut self) -> Result<bool, BaseError> {
         let mut ids = self.list.filter.ids.clone();
@@ -262,7 +266,7 @@ impl Reader<'_> {
         self.go_over(self.rows.ended_before(&groups, from, before).map(found))
     }
 
-    /// How the runs ended that are asked for; `None` for all.
+    /// Returns the final states that the request selects, or `None` if it selects all.
     fn outcomes(&self) -> Option<Vec<Outcome>> {
         let ended =
             |state: &JobState| if let JobState::Ended(fate) = state { Some((*fate).into()) } else { None };
@@ -274,7 +278,7 @@ impl Reader<'_> {
     }
 }
 
-/// The rows of a table by jobs that come after a place.
+/// Scans a table that is keyed by job id, starting after the cursor.
 fn by_id<'a>(
     rows: &'a Rows<'_>,
     key: impl Fn(JobId) -> Key,
@@ -292,15 +296,16 @@ fn by_id<'a>(
 }
 
 impl Reader<'_> {
-    /// Adds what matches until the page is full; whether all of it was looked at.
+    /// Adds matching candidates until the page is full or the budget is used up. Returns whether all
+    /// candidates were examined.
     fn go_over(
         &mut self,
-        found: impl Iterator<Item = Result<(Place, Found), BaseError>>,
+        candidates: impl Iterator<Item = Result<(Place, Found), BaseError>>,
     ) -> Result<bool, BaseError> {
-        let mut found = found.peekable();
+        let mut candidates = candidates.peekable();
         let mut most = self.limit.clamp(*BATCH.start(), *BATCH.end());
         loop {
-            let batch = found.by_ref().take(most).collect::<Result<Vec<_>, _>>()?;
+            let batch = candidates.by_ref().take(most).collect::<Result<Vec<_>, _>>()?;
             if batch.is_empty() {
                 return Ok(true);
             }
@@ -318,7 +323,7 @@ impl Reader<'_> {
                 }
             }
             if self.is_full() || self.budget == 0 {
-                return Ok(entries.next().is_none() && found.peek().is_none());
+                return Ok(entries.next().is_none() && candidates.peek().is_none());
             }
             most = *BATCH.end();
         }
@@ -328,12 +333,12 @@ impl Reader<'_> {
         self.page.rows.len() >= self.limit || self.bytes >= PAGE_BYTES
     }
 
-    /// For each the entry that it is, if it matches.
-    fn entries(&mut self, found: Vec<Found>) -> Result<Vec<Option<Entry>>, BaseError> {
-        let (runs, rows) = (self.runs(&found)?, self.job_rows(&found)?);
-        let mut entries: Vec<Option<Entry>> = found.iter().map(|_| None).collect();
+    /// Returns the entry for each candidate, or `None` for a candidate that does not match.
+    fn entries(&mut self, candidates: Vec<Found>) -> Result<Vec<Option<Entry>>, BaseError> {
+        let (runs, rows) = (self.runs(&candidates)?, self.job_rows(&candidates)?);
+        let mut entries: Vec<Option<Entry>> = candidates.iter().map(|_| None).collect();
         let (mut of_runs, mut wholes) = (Vec::new(), Vec::new());
-        for (place, ((found, run), row)) in found.iter().zip(runs).zip(rows).enumerate() {
+        for (place, ((found, run), row)) in candidates.iter().zip(runs).zip(rows).enumerate() {
             let id = found.job();
             let Some(row) = row.filter(|row| self.list.filter.matches_job(id, row)) else { continue };
             match (found, run) {
@@ -362,16 +367,16 @@ impl Reader<'_> {
         Ok(entries)
     }
 
-    /// The run that each is, if it is one that is there.
-    fn runs(&self, found: &[Found]) -> Result<Vec<Option<RunView>>, BaseError> {
-        let mut runs = vec![None; found.len()];
+    /// Loads the run of each candidate that refers to an existing run.
+    fn runs(&self, candidates: &[Found]) -> Result<Vec<Option<RunView>>, BaseError> {
+        let mut runs = vec![None; candidates.len()];
         let key = |found: &Found| match found {
             Found::Live(run) => Some(Key::Live(*run)),
             Found::Ended(run) => Some(Key::Ledger(*run)),
             Found::Job(_) | Found::Stored(..) | Found::Instant(..) => None,
         };
         let (places, keys): (Vec<usize>, Vec<Key>) =
-            found.iter().enumerate().filter_map(|(place, found)| Some((place, key(found)?))).unzip();
+            candidates.iter().enumerate().filter_map(|(place, found)| Some((place, key(found)?))).unzip();
         let rows = self.rows.get_together(&keys)?;
         for (place, (key, row)) in places.into_iter().zip(keys.into_iter().zip(rows)) {
             runs[place] = row.and_then(|row| RunView::of((key, row)));
@@ -379,11 +384,11 @@ impl Reader<'_> {
         Ok(runs)
     }
 
-    /// The job that each is of.
-    fn job_rows(&self, found: &[Found]) -> Result<Vec<Option<Arc<JobRow>>>, BaseError> {
+    /// Loads the job row of each candidate.
+    fn job_rows(&self, candidates: &[Found]) -> Result<Vec<Option<Arc<JobRow>>>, BaseError> {
         let is_known = |found: &Found| matches!(found, Found::Stored(..));
         let keys: Vec<Key> =
-            found.iter().filter(|found| !is_known(found)).map(|found| Key::Job(found.job())).collect();
+            candidates.iter().filter(|found| !is_known(found)).map(|found| Key::Job(found.job())).collect();
         let mut rows = self.rows.get_together(&keys)?.into_iter();
         let row = |found: &Found| match found {
             Found::Stored(_, row) => Some(Arc::clone(row)),
@@ -392,7 +397,7 @@ impl Reader<'_> {
                 Some(_) | None => None,
             },
         };
-        Ok(found.iter().map(row).collect())
+        Ok(candidates.iter().map(row).collect())
     }
 
     fn wants_instant(&self, at: Timestamp) -> bool {
@@ -428,7 +433,7 @@ fn state_of(run: &RunView) -> JobState {
     }
 }
 
-/// The parts of an entry that can be large.
+/// Returns the size of the entry's potentially large fields.
 fn bytes(entry: &Entry) -> usize {
     match entry.view.run.as_ref().map(|run| &run.state) {
         Some(RunState::Ended(row)) => row.result.len() + row.error.len(),
@@ -436,7 +441,7 @@ fn bytes(entry: &Entry) -> usize {
     }
 }
 
-/// What a run tells a filter.
+/// Returns the filterable attributes of a run. `next` is the job's next occurrence.
 fn about(run: Option<&RunView>, next: Option<Timestamp>) -> About<'_> {
     match run.map(|run| &run.state) {
         Some(RunState::Live(live)) => {

@@ -1,4 +1,5 @@
-//! The jobs that live, by their ids: those that have a live run or a rhythm. However many have ended, they are not looked at.
+//! Iterates by id over the active jobs, which have an active run or a recurrence. Finished jobs are never
+//! read.
 
 use std::ops::Bound;
 
@@ -12,7 +13,7 @@ use crate::machine::rows::Rows;
 type Keys<'a> = Box<dyn Iterator<Item = Result<(Key, Row), BaseError>> + 'a>;
 
 impl Rows<'_> {
-    /// Those that come after `last`.
+    /// Returns the active jobs that follow `last`.
     pub(super) fn living(
         &self,
         order: Order,
@@ -24,7 +25,7 @@ impl Rows<'_> {
             Order::Oldest => {
                 let after = last.map(|last| [run(last, u64::MAX), Key::Periodic(last)]);
                 let [live, periodic] = after.unwrap_or([run(first, 0), Key::Periodic(first)]);
-                // No id is the first possible one, so nothing is lost.
+                // No job has the smallest possible id, so the exclusive bound skips nothing.
                 let after = |from: Key, to| self.scan(Bound::Excluded(&from), &to);
                 [Box::new(after(live, run(end, 0))), Box::new(after(periodic, Key::Periodic(end)))]
             }
@@ -50,7 +51,7 @@ impl Rows<'_> {
                     (one, other, _) => other.is_none() || matches!(one, Some(Err(_))),
                 };
                 let next = if is_live { live.next() } else { periodic.next() }?;
-                // A job may have many live runs.
+                // A job can have several active runs, so skip duplicates.
                 if next.as_ref().ok() != last.as_ref() || next.is_err() {
                     last = next.as_ref().ok().copied();
                     return Some(next);

@@ -1,9 +1,10 @@
-//! A search through the job log of all jobs, of one job or of one run.
+//! Searches the job log of all jobs, of one job or of one run.
 //!
-//! The log is a view over the rows of runs and the lines that were written about them, so what is searched is one run
-//! after the other, each with its lines in the order of time. Of all jobs: live runs count as the newest, the others are
-//! ordered by their end, and what was done to a job itself by its time. A run that ends while pages are read changes its
-//! place. It is never missed for that, and may come again as what it has become; whatever does not change comes once.
+//! The job log is a view over the rows of runs and the lines stored for them. A search therefore visits one
+//! run after another and returns each run's lines in time order. Across all jobs, active runs count as the
+//! newest, finished runs are ordered by end time, and operations on a job itself are ordered by their time. A
+//! run that ends between two pages changes its position. It is never missed, but may appear again in its
+//! final state. Lines that do not change appear exactly once.
 
 use std::fmt;
 use std::ops::Bound;
@@ -21,14 +22,14 @@ use crate::machine::query::{LogView, Page, RunView};
 use crate::machine::row::{JobRow, Row};
 use crate::machine::rows::Rows;
 
-/// Runs that a place knows to have been read in part.
+/// The maximum number of partially read runs that a cursor tracks.
 const WITHIN_MAX: usize = 8;
-/// Runs that one page looks into, so that it comes soon though matches are rare.
+/// The maximum number of runs that one page examines, which bounds its latency when matches are rare.
 const RUNS_MAX: usize = 1_000;
-/// Those that have ended are read so many together: one by one each costs several looks at the disk.
+/// The batch size for reading finished runs. Read individually, each run would cost several disk lookups.
 const TOGETHER: usize = 32;
 
-/// Whose log is searched.
+/// The part of the job log to search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogOf {
     All,
@@ -36,7 +37,8 @@ pub enum LogOf {
     Run(RunId),
 }
 
-/// Which lines; what is not given matches all. What a line says itself is looked at by a function beside it.
+/// Selects log lines. A field that is not set matches every line. A separate predicate filters by the content
+/// of a line.
 #[derive(Clone, Debug, Default)]
 pub struct LogFilter {
     pub node_group: Option<NodeGroup>,
@@ -45,7 +47,7 @@ pub struct LogFilter {
     pub at: Span,
 }
 
-/// A line with the job that it is of.
+/// A log line with the node group and task id of its job.
 #[derive(Clone, Debug)]
 pub struct LogLine {
     pub view: LogView,
@@ -53,55 +55,57 @@ pub struct LogLine {
     pub task_id: TaskId,
 }
 
-/// A line within the log of its run: its time, its rank within that, and what makes it the only one.
+/// The sort key of a line within its run: its time, its rank at that time, and a unique tiebreaker.
 pub(super) type LineKey = (Timestamp, u8, u64);
 
-/// Where a search is. The order of the sections is that of the oldest first; the newest first has no late ones.
+/// The phase of a search. An oldest-first search passes through the phases in this order. A newest-first
+/// search reads `Live`, then `Ended`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Section {
-    /// What had ended before the live ones were looked at.
+    /// Runs that ended before the search reached the active runs.
     Ended,
     Live,
-    /// What ended while the live ones were looked at.
+    /// Runs that ended while the search was reading the active runs.
     Late,
 }
 
-/// Where a search goes on.
+/// The position from which a search continues.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogPlace {
     section: Section,
-    /// The time that parts what has ended from what ended late; of late ones the time up to which they are read.
+    /// The time that separates the `Ended` phase from the `Late` phase. During the `Late` phase, the time up
+    /// to which it reads.
     parting: Timestamp,
-    /// The last run that was done with, of the live ones or of a job.
+    /// The last completely read run among the active runs, or among the runs of one job.
     run: RunId,
-    /// The last one of those that ended.
+    /// The last completely read finished run.
     ended: EndPlace,
-    /// The last line about a job itself that was done with.
+    /// The last processed line about a job itself.
     act: Position,
-    /// The last line of each run that was read in part: mostly of the one that comes next, but another may have come
-    /// before it meanwhile.
+    /// The last returned line of each partially read run. Usually this is only the next run, but another run
+    /// may have moved ahead of it since the previous page.
     within: Vec<(RunId, LineKey)>,
 }
 
-/// What is looked into next: a run, or what one command wrote about a job itself.
+/// The unit of a search: a run, or the lines that one command wrote about a job itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Unit {
     at: Timestamp,
     run: RunId,
     ended: Option<EndPlace>,
-    /// The first and the last line about a job itself.
+    /// The positions of the first and last line, if the unit consists of lines about a job itself.
     act: Option<(Position, Position)>,
 }
 
 type Units<'a> = Box<dyn Iterator<Item = Result<Unit, BaseError>> + 'a>;
 
-/// What was read of a unit: its job, and the log of a run that has ended.
+/// The prefetched data of a unit: its job and, for a finished run, its log.
 struct Known {
     job: Arc<JobRow>,
     log: Option<Vec<LogView>>,
 }
 
-/// The lines of one page so far.
+/// The state of a search while it fills one page.
 struct Search<'a, F> {
     rows: &'a Rows<'a>,
     filter: &'a LogFilter,
@@ -111,15 +115,16 @@ struct Search<'a, F> {
     budget: usize,
     place: LogPlace,
     lines: Vec<LogLine>,
-    /// The job of the last run that was looked into: runs of a job come together.
+    /// Caches the job of the last examined run, because the runs of a job are usually adjacent.
     job: Option<(JobId, Arc<JobRow>)>,
 }
 
 impl Rows<'_> {
-    /// The lines after `after` that match, a page of at most `limit`. A page may be short, even empty, before the end.
+    /// Returns up to `limit` matching lines that follow `after`. A page other than the last may be short or
+    /// even empty.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the base store cannot be read.
     pub fn search_log(
         &self,
         of: LogOf,
@@ -157,13 +162,13 @@ impl LogPlace {
     }
 }
 
-/// Each returns whether its part was read to its end.
+/// Each `search_` method returns whether it reached the end of its part of the log.
 impl<F: Fn(&LogView) -> bool> Search<'_, F> {
     fn one(&mut self, run: RunId) -> Result<bool, BaseError> {
         self.look_into(alone(run))
     }
 
-    /// The runs of a job by their numbers; what was done to the job itself comes after its runs.
+    /// Searches the runs of a job by run number. Lines about the job itself sort after all its runs.
     fn of_job(&mut self, job: JobId) -> Result<bool, BaseError> {
         loop {
             if self.place.run.job == job && self.place.run.is_whole() && self.order == Order::Oldest {
@@ -259,7 +264,8 @@ impl<F: Fn(&LogView) -> bool> Search<'_, F> {
         let from = self.filter.at.from.unwrap_or_default();
         let (runs, acts): (Units<'_>, Units<'_>) = match self.order {
             Order::Oldest => {
-                // What ends at this very time may end after this page: it is left to the late ones.
+                // More runs may still end at the current timestamp after this page is read, so the `Late`
+                // phase covers it.
                 let to = match place.section {
                     Section::Late => place.parting + Millis::new(1),
                     Section::Ended | Section::Live => now,
@@ -309,7 +315,7 @@ impl<F: Fn(&LogView) -> bool> Search<'_, F> {
         Ok(false)
     }
 
-    /// What is known of each; none if it cannot match.
+    /// Prefetches the data of each unit. Returns `None` for a unit that cannot match.
     fn known(&self, units: &[Unit]) -> Result<Vec<Option<Known>>, BaseError> {
         let jobs: Vec<Key> = units.iter().map(|unit| Key::Job(unit.run.job)).collect();
         let may_match = |row| match row {
@@ -326,9 +332,9 @@ impl<F: Fn(&LogView) -> bool> Search<'_, F> {
         let mut runs: Vec<RunId> = keys.iter().filter_map(run).collect();
         runs.sort_unstable();
         let mut written = self.rows.written_logs(&runs)?;
-        for ((place, key), row) in places.into_iter().zip(keys).zip(rows) {
+        for ((target, key), row) in places.into_iter().zip(keys).zip(rows) {
             let run = row.and_then(|row| RunView::of((key, row)));
-            place.log = run.map(|run| run.log(written.remove(&run.id).unwrap_or_default()));
+            target.log = run.map(|run| run.log(written.remove(&run.id).unwrap_or_default()));
         }
         Ok(known)
     }
@@ -339,13 +345,14 @@ impl<F: Fn(&LogView) -> bool> Search<'_, F> {
             && task_id.as_ref().is_none_or(|task| *task == job.spec.task_id)
     }
 
-    /// Adds the lines of a unit of which nothing is known yet.
+    /// Adds the lines of a unit that was not prefetched.
     fn look_into(&mut self, unit: Unit) -> Result<bool, BaseError> {
         let job = self.job(unit.run.job)?.filter(|job| self.is_of_wanted(job));
         self.add(unit, job.map(|job| Known { job, log: None }))
     }
 
-    /// Adds the lines of a unit that match; false if the page is full before its end, or if nothing more may be looked at.
+    /// Adds the matching lines of a unit. Returns false if the page fills up or the budget runs out before
+    /// the unit is complete.
     fn add(&mut self, unit: Unit, known: Option<Known>) -> Result<bool, BaseError> {
         if self.budget == 0 || self.lines.len() == self.limit {
             return Ok(false);
@@ -402,12 +409,12 @@ impl<F: Fn(&LogView) -> bool> Search<'_, F> {
 }
 
 impl Rows<'_> {
-    /// The run of a job with the next number after `after`.
+    /// Returns the job's first run with a number above `after`.
     fn run_after(&self, job: JobId, after: Option<u64>) -> Result<Option<RunId>, BaseError> {
         Ok(self.runs(job, Order::Oldest, after, 1)?.rows.first().map(|run| run.id))
     }
 
-    /// The run of the same job with the next lower number.
+    /// Returns the run of the same job with the next lower number.
     fn run_before(&self, run: RunId) -> Result<Option<RunId>, BaseError> {
         let first = RunId { job: run.job, number: 0 };
         let live = self.scan_back(&Key::Live(first), &Key::Live(run)).next().transpose()?;
@@ -419,14 +426,16 @@ impl Rows<'_> {
         Ok(id(live).max(id(ended)))
     }
 
-    /// What was written after `after` and before `to`, about jobs and about runs, the oldest first.
+    /// Iterates, oldest first, over the batches of stored lines (of jobs and runs) after position `after` and
+    /// before time `to`.
     fn acts_after(&self, after: Position, to: Timestamp) -> impl Iterator<Item = Result<Unit, BaseError>> {
         let from = Key::LogAge(after, RunId::of_whole(JobId(Position::MAX)));
         let rows = self.scan(Bound::Excluded(&from), &Key::LogAge(Position::MAX, RunId::default()));
         rows.filter_map(of_act).take_while(move |unit| unit.as_ref().map_or(true, |unit| unit.at < to))
     }
 
-    /// What was written before `before` and not before `from`, about jobs and about runs, the newest first.
+    /// Iterates, newest first, over the batches of stored lines (of jobs and runs) before position `before`
+    /// and from time `from` on.
     fn acts_before(
         &self,
         before: Position,
@@ -437,14 +446,14 @@ impl Rows<'_> {
         rows.filter_map(of_act).take_while(move |unit| unit.as_ref().map_or(true, |unit| unit.at >= from))
     }
 
-    /// Lines about a job itself.
+    /// Returns the lines about a job itself between two positions, inclusive.
     fn acts(&self, job: JobId, first: Position, last: Position) -> Result<Vec<LogView>, BaseError> {
         let within = |line: &LogView| line.position.is_some_and(|at| (first..=last).contains(&at));
         Ok(self.job_log(job)?.into_iter().filter(within).collect())
     }
 }
 
-/// A live run, or one of a job whose runs are gone through.
+/// Returns the unit for a run that is visited by id: an active run, or a run in the search of one job or run.
 fn alone(run: RunId) -> Unit {
     Unit { at: Timestamp::ZERO, run, ended: None, act: None }
 }

@@ -1,11 +1,12 @@
-//! Reads that list: the queues, the counts of groups, the history of nodes, the job log.
+//! Paginated listings: queues, node groups, node history, the audit log and the job log.
 //!
-//! A page goes on after the last key that was looked at, never after a number of rows: so a row that does not change is
-//! on exactly one page, whatever happens to the others. Each page looks at a bounded number of rows; a rare match may give
-//! short pages, even empty ones, before the end.
+//! Listings use keyset pagination: a page continues after the last key that was examined, never at an offset.
+//! A row that does not change therefore appears on exactly one page, whatever happens to other rows. Each
+//! page examines a bounded number of rows, so a filter that rarely matches can produce short or empty pages
+//! before the end.
 //!
-//! Rows are read as they were at one moment, while others write. What only the indexes know, such as the order of a queue, is
-//! noted at that moment: see [`Noted`] and [`Counted`].
+//! A listing reads a snapshot of the rows while writes continue. Data that only the in-memory indexes have,
+//! such as the order of a queue, is captured at the same moment: see [`ListSnapshot`] and [`CountsSnapshot`].
 
 mod audit;
 mod candidates;
@@ -30,7 +31,7 @@ pub use nodes::{NodeEventFilter, NodeEventView};
 pub use noted::Noted;
 pub use place::Place;
 
-/// Rows that one page looks at when they come one after the other.
+/// The maximum number of rows that one page scans sequentially.
 const SCANNED_MAX: usize = 6_000;
 
 /// Which end of a list comes first.

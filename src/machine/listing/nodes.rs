@@ -1,4 +1,4 @@
-//! The history of nodes: who came and who went, the newest first.
+//! Lists the node history, newest first: when nodes connected and disconnected.
 
 use super::SCANNED_MAX;
 use super::filter::Span;
@@ -9,18 +9,18 @@ use crate::machine::query::Page;
 use crate::machine::row::{NodeEvent, NodeEventRow, NodeType, Row};
 use crate::machine::rows::Rows;
 
-/// Which events to list; what is not given matches all.
+/// Selects node events. A field that is not set matches every event.
 #[derive(Clone, Debug, Default)]
 pub struct NodeEventFilter {
     pub node_type: Option<NodeType>,
     pub node_group: Option<NodeGroup>,
     pub identity: Option<Identity>,
-    /// Only those that came, or only those that went.
+    /// Selects only connections (`true`) or only disconnections (`false`).
     pub online: Option<bool>,
     pub at: Span,
 }
 
-/// An event, and its place in the log.
+/// A node event with its position in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeEventView {
     pub position: Position,
@@ -28,10 +28,11 @@ pub struct NodeEventView {
 }
 
 impl Rows<'_> {
-    /// The events before `before` that match, the newest first. A page may be short, even empty, before the end.
+    /// Returns the matching events before `before`, newest first. A page other than the last may be short or
+    /// even empty.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// Fails if the base store cannot be read.
     pub fn node_events(
         &self,
         filter: &NodeEventFilter,

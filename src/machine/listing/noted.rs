@@ -1,5 +1,5 @@
-//! The order of a queue as its index has it, noted for whoever reads the rows of the same moment: as much as one page looks
-//! at, since others wait while it is noted.
+//! Captures the part of the in-memory indexes that one page of a listing needs, for use with a row snapshot
+//! of the same moment. Writers are blocked during the capture, so its size is bounded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,25 +14,27 @@ use crate::machine::index::{Indexes, Waiter};
 use crate::machine::job_view::JobState;
 use crate::machine::tables::Tables;
 
-/// Entries of a queue that one page looks at, and jobs of a state that are noted one by one.
+/// The maximum number of queue entries, or of jobs per state, in a snapshot.
 const NOTED_MAX: usize = 2_000;
 
+/// The index data for one page of a listing.
 #[derive(Clone, Debug, Default)]
 pub struct Noted {
-    /// What comes next in the queue.
+    /// The next entries of the queue.
     pub(super) next: Vec<(Place, Waiter)>,
-    /// Whether the queue ends with it.
+    /// Whether `next` reaches the end of the queue.
     pub(super) is_rest: bool,
-    /// How many entries the list has on all pages, where that is known.
+    /// The number of entries on all pages, if it is known.
     pub total: Option<u64>,
-    /// The jobs of which a run is in a state, of each state that is asked for and has few.
+    /// For each requested state, the jobs that have a run in that state. A state with too many jobs is
+    /// omitted.
     pub(super) live: BTreeMap<JobState, Arc<IdSet>>,
-    /// The jobs that the TaskTracker executes that is asked for.
+    /// The jobs that the requested TaskTracker is executing.
     pub(super) on_tracker: Arc<IdSet>,
 }
 
 impl Tables {
-    /// What the indexes know of a list, for [`super::super::Rows::list`].
+    /// Captures the index data that [`super::super::Rows::list`] needs for this request.
     pub fn noted(&self, list: &JobList) -> Noted {
         if list.queue == Queue::Jobs {
             return self.noted_of_jobs(&list.filter);
@@ -53,7 +55,8 @@ impl Tables {
                 JobState::Ready => few(indexes.ready_groups().flat_map(|(_, ready)| {
                     ready.kinds().flat_map(|(_, ranks)| ranks.iter().map(|(_, _, run)| run.job))
                 })),
-                // A periodic job without a run waits too, also while its next instant is not known.
+                // A periodic job without a run also counts as waiting, even while its next occurrence is not
+                // planned yet.
                 JobState::Waiting => few(indexes
                     .waiting_after(None)
                     .map(|(_, _, waiter)| waiter.job())
@@ -88,7 +91,7 @@ impl Tables {
     }
 }
 
-/// All jobs, unless they are too many to be noted.
+/// Collects the jobs, or returns `None` if there are too many for a snapshot.
 fn few(jobs: impl Iterator<Item = JobId>) -> Option<Vec<JobId>> {
     let jobs: Vec<JobId> = jobs.take(NOTED_MAX + 1).collect();
     (jobs.len() <= NOTED_MAX).then_some(jobs)
@@ -127,7 +130,7 @@ fn next_of<'a>(indexes: &'a Indexes, list: &'a JobList) -> Box<dyn Iterator<Item
     }
 }
 
-/// Group by group, in the order of dispatch.
+/// Iterates over the ready runs group by group, in dispatch order.
 fn ready_of<'a>(
     indexes: &'a Indexes,
     list: &'a JobList,
@@ -139,7 +142,7 @@ fn ready_of<'a>(
     let groups =
         indexes.ready_from(first.as_ref()).take_while(move |group| only.is_none_or(|only| only == *group));
     groups.flat_map(move |group: &'a NodeGroup| {
-        // The place is within the first group only, if that still has ready runs.
+        // The cursor applies only to the first group, and only if that group still has ready runs.
         let after = place.as_ref().filter(|(of, _)| of == group).map(|(_, rank)| *rank);
         let ready = indexes.ready_after(group, after);
         ready.map(|rank| (Place::Ready(group.clone(), rank), Waiter::Run(rank.2)))

@@ -1,4 +1,5 @@
-//! Where a list goes on: after the last key that was looked at. As text, for page tokens.
+//! The pagination cursor of job listings, which holds the last examined key, and its text form for page
+//! tokens.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +8,7 @@ use super::ended::EndPlace;
 use crate::domain::{ExecutionId, JobId, NodeGroup, Timestamp};
 use crate::machine::index::{ReadyRank, Waiter};
 
-/// The last key of a page, of the sort that its queue is ordered by.
+/// The last key of a page. The variant depends on how the queue is ordered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     Job(JobId),
@@ -15,13 +16,13 @@ pub enum Place {
     Ready(NodeGroup, ReadyRank),
     Executing(ExecutionId),
     Ended(EndPlace),
-    /// After so many rows: only for [`crate::planted::Bug::ListPagesByOffset`].
+    /// A row offset. Used only by [`crate::planted::Bug::ListPagesByOffset`].
     Offset(usize),
 }
 
-/// A text that is no place of a list.
+/// The text is not a valid cursor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it is no place of a list")]
+#[error("invalid pagination cursor")]
 pub struct ParsePlaceError;
 
 impl fmt::Display for Place {
