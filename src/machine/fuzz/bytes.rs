@@ -1,6 +1,6 @@
-//! Choices drawn from a fuzzer's bytes. When they are used up, everything is the first choice.
+//! Derives choices from a fuzzer's input. Once the input is exhausted, every choice is the first option.
 
-/// Bytes, taken one after the other.
+/// A fuzzer's input, consumed from front to back.
 pub(crate) struct Source<'a>(&'a [u8]);
 
 impl<'a> Source<'a> {
@@ -22,7 +22,7 @@ impl<'a> Source<'a> {
         self.byte() & 1 == 1
     }
 
-    /// Mostly a small number; sometimes one at the edges of what 64 bits hold.
+    /// Returns a number that is usually small and sometimes a 64-bit boundary value.
     pub(crate) fn number(&mut self) -> u64 {
         match self.byte() {
             small @ 0..=199 => small.into(),
@@ -41,22 +41,23 @@ impl<'a> Source<'a> {
         from[self.below(from.len())]
     }
 
-    /// One of those that are known, or what `stranger` makes of a number.
+    /// Usually picks one of the `known` values. Otherwise returns the value that `unknown` builds from an
+    /// arbitrary number.
     pub(crate) fn known<T: Copy>(&mut self, known: &[T], stranger: impl FnOnce(u64) -> T) -> T {
         if known.is_empty() || self.byte() >= 240 {
             return stranger(self.number());
         }
-        // Mostly one of the last ones.
+        // Pick among the most recent values.
         let back = self.below(known.len().min(32));
         known[known.len() - 1 - back]
     }
 
-    /// Up to `max` of something.
+    /// Generates up to `max` items.
     pub(crate) fn some<T>(&mut self, max: usize, mut one: impl FnMut(&mut Self) -> T) -> Vec<T> {
         (0..self.below(max + 1)).map(|_| one(self)).collect()
     }
 
-    /// The next `length` bytes, or what is left.
+    /// Returns the next `length` bytes, or all remaining bytes if there are fewer.
     pub(crate) fn slice(&mut self, length: usize) -> &'a [u8] {
         let (slice, rest) = self.0.split_at(length.min(self.0.len()));
         self.0 = rest;

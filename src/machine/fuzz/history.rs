@@ -1,7 +1,7 @@
-//! Histories of commands, applied: whatever is asked in whatever order, the tables stay sound and replicas agree.
+//! Fuzzes command sequences: for any commands in any order, the invariants must hold and replicas must agree.
 //!
-//! Two ways to make a history of bytes: `log` takes them as frames, so that nothing that can be decoded is left out;
-//! `history` takes them as choices among commands about ids that exist, so that commands meet each other.
+//! There are two targets. `log` decodes the input as log entries, so it can reach every decodable command.
+//! `history` uses the input to choose commands that refer to existing ids, so that the commands interact.
 
 use bytes::Bytes;
 
@@ -26,12 +26,14 @@ use crate::machine::reply::{ActAnswer, SubmitAnswer};
 use crate::machine::stats::{Histogram, TrackerStats};
 use crate::machine::{Command, LogEntry, Reply, codec};
 
-/// Entries of one history: each is checked against all rows, so a longer one only costs time.
+/// The maximum number of entries per input. The invariant check reads all rows after each entry, so longer
+/// sequences only cost time.
 const ENTRIES_MAX: u64 = 64;
-/// Commands of one entry.
+/// The maximum number of commands per entry.
 const COMMANDS_MAX: usize = 4;
 
-/// Frames, each after its length of two bytes, as the entries of a log. Returns the size of the rows that it made.
+/// Applies the input as log entries, each preceded by a two-byte length. Returns the size of the resulting
+/// rows.
 pub(crate) fn log(data: &[u8]) -> usize {
     let mut source = Source::new(data);
     let mut machine = machine();
@@ -42,15 +44,15 @@ pub(crate) fn log(data: &[u8]) -> usize {
         let length = u16::from_le_bytes([source.byte(), source.byte()]);
         let bytes = Bytes::copy_from_slice(source.slice(length.into()));
         let Ok(mut entry) = codec::decode_entry(bytes) else { continue };
-        // Replicas believe it, since nobody but the leader's own search makes one.
+        // Replicas trust this command, because only the leader's own search creates it.
         entry.commands.retain(|command| !matches!(command, Command::Forget(_)));
         apply(&mut machine, index, &entry);
     }
     machine.active_bytes()
 }
 
-/// Choices among commands; a second machine gets what the log makes of them and must end in the same state. Returns the
-/// size of the rows that they made.
+/// Applies commands that the input chooses. A second state machine applies the encoded and decoded entries
+/// and must reach the same state. Returns the size of the resulting rows.
 pub(crate) fn history(data: &[u8]) -> usize {
     let mut source = Source::new(data);
     let (mut machine, mut replica) = (machine(), machine());
@@ -64,8 +66,8 @@ pub(crate) fn history(data: &[u8]) -> usize {
         let entry = LogEntry { at: Timestamp::from_millis(at), commands };
         let replies = apply(&mut machine, index, &entry);
         replies.iter().for_each(|reply| seen.learn(reply));
-        let stored = codec::decode_entry(codec::encode_entry(&entry)).expect("just encoded");
-        replica.apply(index, &stored).expect("there is no disk that could fail");
+        let stored = codec::decode_entry(codec::encode_entry(&entry)).expect("an entry that was just encoded can be decoded");
+        replica.apply(index, &stored).expect("an in-memory state machine has no I/O errors");
         assert_eq!(machine.digest(), replica.digest(), "after {index}, {entry:?}");
     }
     machine.active_bytes()
@@ -79,7 +81,7 @@ fn time(source: &mut Source<'_>, at: u64) -> u64 {
     }
 }
 
-/// The ids that replies have told, so that later commands are about something.
+/// The ids that appeared in replies, so that later commands can refer to existing objects.
 #[derive(Default)]
 struct Seen {
     jobs: Vec<JobId>,
@@ -284,7 +286,7 @@ impl Seen {
         if !source.byte().is_multiple_of(4) {
             return act;
         }
-        let id = RequestId::new(format!("once{}", source.byte() & 3)).expect("letters and a digit");
+        let id = RequestId::new(format!("once{}", source.byte() & 3)).expect("the request id is alphanumeric");
         Command::Once(Once { id, asks: Fingerprint::of("fuzz", &[source.byte() & 3]), act: Box::new(act) })
     }
 
@@ -313,7 +315,7 @@ impl Seen {
                 asks,
             },
             _ => RequestKey::Id {
-                id: RequestId::new(source.of(&["r1", "r2", "r3"])).expect("within the limits"),
+                id: RequestId::new(source.of(&["r1", "r2", "r3"])).expect("the request id is valid"),
                 asks,
             },
         }
@@ -426,22 +428,23 @@ fn tracker_sample(source: &mut Source<'_>, at: u64) -> TrackerSample {
 }
 
 fn group(source: &mut Source<'_>) -> NodeGroup {
-    NodeGroup::new(source.of(&["g1", "g1", "g2"])).expect("within the limits")
+    NodeGroup::new(source.of(&["g1", "g1", "g2"])).expect("the node group name is valid")
 }
 
 fn task(source: &mut Source<'_>) -> TaskId {
-    TaskId::new(source.of(&["t1", "t2", "t3", "t4"])).expect("within the limits")
+    TaskId::new(source.of(&["t1", "t2", "t3", "t4"])).expect("the task id is valid")
 }
 
 fn kind(source: &mut Source<'_>) -> Kind {
-    Kind::new(source.of(&["k1", "k2"])).expect("within the limits")
+    Kind::new(source.of(&["k1", "k2"])).expect("the kind is valid")
 }
 
 fn identity(source: &mut Source<'_>) -> Identity {
-    Identity::new(source.of(&["w1", "w2"])).expect("within the limits")
+    Identity::new(source.of(&["w1", "w2"])).expect("the identity is valid")
 }
 
-/// What the edge lets in, and no other job: it is the edge's duty to refuse the rest.
+/// Generates a job that passes validation. The API rejects all other jobs before they reach the state
+/// machine.
 fn job(source: &mut Source<'_>, at: u64) -> JobSpec {
     let mut job = JobSpec::new(group(source), task(source), kind(source));
     job.schedule = schedule(source, at);
@@ -499,15 +502,15 @@ fn limits(source: &mut Source<'_>) -> Limits {
 
 fn alarm(source: &mut Source<'_>, at: u64) -> Command {
     let rule = source.of(&[AlarmRule::DeadRun, AlarmRule::BacklogAge]);
-    let subject = AlarmSubject::new(source.of(&["trade", "stock"])).expect("within the limits");
+    let subject = AlarmSubject::new(source.of(&["trade", "stock"])).expect("the alarm subject is valid");
     match source.byte() % 4 {
         0 => {
-            let by = Identity::new("somebody").expect("within the limits");
+            let by = Identity::new("somebody").expect("the identity is valid");
             let until = source.flag().then(|| Timestamp::from_millis(time(source, at)));
             Command::SilenceAlarm(SilenceAlarm { rule, subject: source.flag().then_some(subject), until, by })
         }
         1 => {
-            let target = AlarmTarget::new(source.of(&["ops", "mail"])).expect("within the limits");
+            let target = AlarmTarget::new(source.of(&["ops", "mail"])).expect("the alarm target is valid");
             let (id, news) =
                 (AlarmId::from_u64(source.number()), source.of(&[AlarmNews::Raised, AlarmNews::Recovered]));
             Command::AlarmsTold(AlarmsTold { told: vec![AlarmTold { rule, subject, id, target, news }] })

@@ -1,7 +1,8 @@
-//! Bytes of strangers to the machine: what is stored, what JobTrackers send each other, and whole histories.
+//! Fuzz targets for the state machine: stored data, messages between JobTrackers, and whole command
+//! sequences.
 //!
-//! One function a target, for any bytes: it returns, or it panics, and then something is wrong. `jepsen-style-tests/fuzz/README.md` says how
-//! they are run.
+//! Each target is a function that accepts any bytes and panics only if it finds a bug.
+//! `jepsen-style-tests/fuzz/README.md` explains how to run them.
 
 mod bytes;
 mod history;
@@ -17,54 +18,55 @@ use super::{LogEntry, Machine, NoBase};
 pub(crate) use self::bytes::Source;
 pub(crate) use self::history::{history, log};
 
-/// A log entry as the log stores it.
+/// Fuzzes the decoding of a stored log entry.
 pub(crate) fn entry(data: &[u8]) {
     there_and_back(data, codec::decode_entry, codec::encode_entry);
 }
 
-/// A command as a follower forwards it.
+/// Fuzzes the decoding of a command that a follower forwards.
 pub(crate) fn command(data: &[u8]) {
     there_and_back(data, codec::decode_command, codec::encode_command);
 }
 
-/// A reply on its way back to the follower.
+/// Fuzzes the decoding of the reply to a forwarded command.
 pub(crate) fn reply(data: &[u8]) {
     there_and_back(data, codec::decode_reply, codec::encode_reply);
 }
 
-/// A stored row.
+/// Fuzzes the decoding of a stored row.
 pub(crate) fn row(data: &[u8]) {
     there_and_back(data, codec::decode_row, codec::encode_row);
 }
 
-/// A stored key: its bytes are its order, so there is one way only to write it.
+/// Fuzzes the decoding of a stored key. Keys are ordered by their bytes, so each key must have exactly one
+/// encoding.
 pub(crate) fn key(data: &[u8]) {
     if let Some(key) = Key::from_bytes(data) {
         assert_eq!(key.to_bytes(), data, "{key:?}");
     }
 }
 
-/// What can be read is read back as the same value, though another encoder may have written it in other bytes.
+/// Checks that a decodable value survives encoding and decoding. The encoded bytes may differ from the input.
 fn there_and_back<T: PartialEq + Debug, E: Debug>(
     data: &[u8],
     decode: impl Fn(Bytes) -> Result<T, E>,
     encode: impl Fn(&T) -> Bytes,
 ) {
     let Ok(value) = decode(Bytes::copy_from_slice(data)) else { return };
-    let again = decode(encode(&value)).expect("what was just encoded can be decoded");
-    assert!(again == value, "{value:?} came back as {again:?}");
+    let again = decode(encode(&value)).expect("a value that was just encoded can be decoded");
+    assert!(again == value, "{value:?} was decoded as {again:?} after a round trip");
 }
 
-/// A machine in memory.
+/// Returns an empty in-memory state machine.
 fn machine() -> Machine {
-    Machine::open(std::sync::Arc::new(NoBase)).expect("there is no disk that could fail")
+    Machine::open(std::sync::Arc::new(NoBase)).expect("an in-memory state machine has no I/O errors")
 }
 
-/// Applies an entry, and looks whether all that must hold still holds.
+/// Applies an entry and checks all invariants.
 fn apply(machine: &mut Machine, index: u64, entry: &LogEntry) -> Vec<super::Reply> {
-    let applied = machine.apply(index, entry).expect("there is no disk that could fail");
-    assert_eq!(applied.replies.len(), entry.commands.len(), "one reply a command");
-    let broken = machine.check().expect("there is no disk that could fail");
+    let applied = machine.apply(index, entry).expect("an in-memory state machine has no I/O errors");
+    assert_eq!(applied.replies.len(), entry.commands.len(), "each command must get exactly one reply");
+    let broken = machine.check().expect("an in-memory state machine has no I/O errors");
     assert!(broken.is_empty(), "after {index}, {entry:?}: {broken:?}");
     applied.replies
 }
