@@ -1,4 +1,5 @@
-//! Alarms told again, as plainly as possible: a map of them, a map of silences. Not here: the limit on their number.
+//! A reference model of alarms and silences, written as simply as possible. It does not model the limit on
+//! subjects per rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -24,13 +25,14 @@ struct Alarm {
     value: i64,
     over: Option<Timestamp>,
     hushed: bool,
-    /// The targets that know of its beginning and, those of them that do, of its end.
+    /// The targets that were notified that the alarm was raised, and those that were notified of its
+    /// recovery.
     heard: BTreeSet<String>,
     heard_the_end: BTreeSet<String>,
 }
 
 impl Alarms {
-    /// Says whether it took the id.
+    /// Applies an alarm change. Returns whether it consumed `id`.
     pub(super) fn change(&mut self, now: Timestamp, id: AlarmId, change: &AlarmChange) -> bool {
         let place = (change.rule, change.subject.clone());
         let known = self.alarms.get_mut(&place).filter(|alarm| alarm.over.is_none());
@@ -100,14 +102,14 @@ impl Alarms {
     }
 }
 
-/// The same of the machine's rows.
+/// Formats the state machine's alarm rows like [`Alarms::view`].
 pub(super) fn view_of(machine: &Machine) -> String {
     let mut text = String::new();
     let ((from, _), (_, end)) = (Key::alarms(), Key::silences());
     for row in machine.tables().scan(std::ops::Bound::Included(&from), &end) {
         match row.unwrap() {
             (Key::Alarm(rule, subject), Row::Alarm(row)) => {
-                let heard = |news| -> BTreeSet<String> {
+                let notified = |news| -> BTreeSet<String> {
                     row.told
                         .iter()
                         .filter(|told| told.news == news)
@@ -116,7 +118,7 @@ pub(super) fn view_of(machine: &Machine) -> String {
                 };
                 let (id, since, value) = (row.id, row.raised, row.reading.value);
                 let (over, hushed) = (row.recovered, row.hushed);
-                let (beginning, end) = (heard(AlarmNews::Raised), heard(AlarmNews::Recovered));
+                let (beginning, end) = (notified(AlarmNews::Raised), notified(AlarmNews::Recovered));
                 writeln!(
                     text,
                     "{rule} {subject} {id} {since} {value} {over:?} {hushed} {beginning:?} {end:?}"
@@ -126,7 +128,7 @@ pub(super) fn view_of(machine: &Machine) -> String {
             (Key::Silence(rule, subject), Row::Silence(row)) => {
                 writeln!(text, "silence {rule} {subject:?} {}", row.until).unwrap();
             }
-            other => panic!("{other:?} is no alarm"),
+            other => panic!("expected an alarm or a silence, found {other:?}"),
         }
     }
     text

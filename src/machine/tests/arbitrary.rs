@@ -1,4 +1,4 @@
-//! Any specification, command, reply and row, within the shapes that the codec stores.
+//! Proptest strategies for every job specification, command, reply and row that the codec can store.
 
 use std::sync::Arc;
 
@@ -245,7 +245,7 @@ pub(super) fn limits() -> BoxedStrategy<Limits> {
             )| Limits {
                 audit_kept,
                 audit_max,
-                // Of the same draws, so that the golden bytes stay.
+                // Derived from values that are already generated, so that the golden bytes do not change.
                 group_submits_max: audit_max ^ new.audit_max,
                 token_submits_max: (audit_max ^ new.audit_max) / 2,
                 group_waiting_max: (audit_max ^ new.audit_max) / 3,
@@ -390,7 +390,7 @@ fn stats() -> BoxedStrategy<Stats> {
 }
 
 fn alarm_rule() -> BoxedStrategy<AlarmRule> {
-    // Those of the first release: what is drawn here is in the golden bytes.
+    // Only the rules of the first release, because the generated values appear in the golden bytes.
     prop::sample::select(&AlarmRule::ALL[..14]).boxed()
 }
 
@@ -519,7 +519,7 @@ fn update() -> BoxedStrategy<Update> {
         .boxed()
 }
 
-/// What operators hold back.
+/// Generates pause, resume, drain, undrain and concurrency commands.
 fn held() -> BoxedStrategy<Command> {
     prop_oneof![
         (group(), text(), text()).prop_map(|(node_group, by, reason)| Command::PauseQueue(PauseQueue {
@@ -637,7 +637,7 @@ fn forget() -> BoxedStrategy<Command> {
 
 fn actor() -> BoxedStrategy<Actor> {
     let token = ("[a-z]{1,3}", text(), prop::sample::select(Role::ALL.to_vec()))
-        .prop_map(|(id, name, role)| Who::Token { id: TokenId::new(id).expect("it is short"), name, role });
+        .prop_map(|(id, name, role)| Who::Token { id: TokenId::new(id).expect("the token id is valid"), name, role });
     let who = prop_oneof![Just(Who::Anybody), Just(Who::Owner), token];
     (who, "|::1|192[.]168[.]0[.]1").prop_map(|(who, from)| Actor { who, from }).boxed()
 }
@@ -658,7 +658,7 @@ fn new_token() -> BoxedStrategy<NewToken> {
 }
 
 fn set_token() -> BoxedStrategy<Command> {
-    let id = "[a-z]{1,3}".prop_map(|id| TokenId::new(id).expect("it is short"));
+    let id = "[a-z]{1,3}".prop_map(|id| TokenId::new(id).expect("the token id is valid"));
     prop_oneof![
         (id.clone(), new_token()).prop_map(|(id, token)| SetToken::Create(id, token)),
         id.clone().prop_map(SetToken::Revoke),
@@ -801,7 +801,7 @@ fn refusal() -> BoxedStrategy<Refusal> {
     .boxed()
 }
 
-/// All but `Dispatched`, which never travels.
+/// Generates every reply except `Dispatched`, which is never encoded.
 pub(super) fn reply() -> BoxedStrategy<Reply> {
     prop_oneof![
         Just(Reply::Done),
@@ -1180,7 +1180,7 @@ fn deed() -> BoxedStrategy<Deed> {
         identity().prop_map(|name| TokenDeed::Revoked { name }),
     ];
     let limit = (text(), any::<[u64; 2]>()).prop_map(|(name, [from, to])| LimitSet { name, from, to });
-    let token = "[a-z]{1,3}".prop_map(|id| TokenId::new(id).expect("it is short"));
+    let token = "[a-z]{1,3}".prop_map(|id| TokenId::new(id).expect("the token id is valid"));
     prop_oneof![
         (job, on_job).prop_map(|(job, deed)| Deed::Job(job, deed)),
         (group(), on_group).prop_map(|(group, deed)| Deed::Group(group, deed)),

@@ -1,4 +1,4 @@
-//! Each command is bounded, and what one leaves over the next ones finish.
+//! Tests that each command does a bounded amount of work, and that later commands finish the rest.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ impl Player {
         Player { machine: Machine::open(Arc::clone(&base) as _).unwrap(), base, names: Names::default() }
     }
 
-    /// Plays one line; returns how many rows it wrote, the machine's own aside.
+    /// Applies one script line. Returns the number of rows that it wrote, excluding the meta row.
     fn play(&mut self, line: &str) -> usize {
         let entry = script::entry(line, &self.names, self.machine.tables().meta().limits);
         self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
@@ -48,20 +48,21 @@ fn a_rule_has_so_many_subjects_and_a_new_one_takes_the_place_of_the_one_that_rec
     player.play(&format!("at 1 {}", many.join(" + ")));
     let (from, to) = Key::alarms();
     assert_eq!(player.rows_from(&from, &to), ALARM_SUBJECTS_MAX);
-    assert_eq!(player.play("at 2 raise tasktracker_offline trade/late"), 0, "all of them are raised");
+    assert_eq!(player.play("at 2 raise tasktracker_offline trade/late"), 0, "no subject can be evicted while all are raised");
     player.play("at 3 recover tasktracker_offline trade/w7");
     player.play("at 4 recover tasktracker_offline trade/w3");
-    assert_eq!(player.play("at 5 raise tasktracker_offline trade/late"), 2, "one goes and one comes");
+    assert_eq!(player.play("at 5 raise tasktracker_offline trade/late"), 2, "one subject is evicted and one is added");
     let kept = |who: &str| {
         let key = Key::Alarm(AlarmRule::TaskTrackerOffline, AlarmSubject::new(who).unwrap());
         player.machine.tables().get(&key).unwrap().is_some()
     };
     assert_eq!([kept("trade/w7"), kept("trade/w3"), kept("trade/late")], [false, true, true]);
-    assert_eq!(player.play("at 6 raise disk_low n1"), 1, "another rule has room of its own");
+    assert_eq!(player.play("at 6 raise disk_low n1"), 1, "each rule has its own limit");
     player.check();
 }
 
-/// Commands until one writes nothing; each writes at most `most` rows.
+/// Repeats a command until it writes nothing, and returns the number of repetitions. Each may write at most
+/// `rows_max` rows.
 fn until_quiet(player: &mut Player, line: &str, most: usize) -> usize {
     for times in 0..100 {
         match player.play(line) {
@@ -69,7 +70,7 @@ fn until_quiet(player: &mut Player, line: &str, most: usize) -> usize {
             wrote => assert!(wrote <= most, "{line} wrote {wrote} rows, more than {most}"),
         }
     }
-    panic!("{line} never comes to an end");
+    panic!("{line} still writes rows after 100 repetitions");
 }
 
 #[test]
@@ -86,7 +87,7 @@ fn an_expiry_that_leaves_old_runs_behind_says_so() {
         applied.effects.contains(&Effect::MoreToExpire)
     };
     assert!(more(&mut player));
-    assert!(!more(&mut player), "the second takes the rest");
+    assert!(!more(&mut player), "the second command purges the remaining runs");
 }
 
 #[test]
@@ -149,7 +150,7 @@ fn a_dead_periodic_job_with_many_runs_is_forgotten_in_a_few_commands() {
     let mut player = Player::new();
     player.play("at 0 limits kept=1");
     player.play("at 0 submit r trade every=1 norely misfire=skip misfire_after=0 deadline=1");
-    // Instants that run and end one by one, so that each has a row of its own.
+    // Each occurrence runs and ends separately, so that each has its own history row.
     player.names.sessions.insert("w1".into(), "3.0".parse().unwrap());
     player.play("at 0 online w1 trade 1");
     let runs = EXPIRE_MAX + 200;
@@ -175,7 +176,7 @@ fn many_jobs_due_at_once_ripen_a_bounded_number_a_tick() {
     };
     player.play(&batch(0, "at=1000"));
     player.play(&batch(jobs, "every=1000 count=1 first=1000"));
-    // Each job's run and its rhythm, and the group.
+    // A tick writes a run and a periodic row for each job, and the group's row once.
     let times = until_quiet(&mut player, "at 1000 tick", 2 * RIPEN_MAX + 1);
     assert_eq!(times, (2 * jobs).div_ceil(RIPEN_MAX));
     let ready = player.machine.tables().indexes().ready(&"trade".parse().unwrap()).map(|ready| ready.len());

@@ -1,4 +1,5 @@
-//! How many keys a job touches in its life: the budget that two cores have for three replicas.
+//! Tests how many keys a job reads and writes during its lifetime. The budget lets three replicas run on two
+//! cores.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,10 +9,11 @@ use super::script::{self, Names};
 use crate::machine::limits::CLIENT_WINDOW;
 use crate::machine::{Key, Machine, NoBase};
 
-/// Keys that one job owns; what a group or a client session shares is beside it.
+/// The maximum number of keys that belong to one job. Keys that a group or a client session shares are
+/// counted separately.
 const KEYS_MAX: usize = 6;
 
-/// The keys that an entry wrote, the machine's own row aside.
+/// Applies a script line and returns the keys that it wrote, excluding the meta row.
 fn written(machine: &mut Machine, line: &str, names: &Names) -> BTreeSet<Key> {
     let entry = script::entry(line, names, machine.tables().meta().limits);
     let index = machine.applied_index() + 1;
@@ -21,7 +23,8 @@ fn written(machine: &mut Machine, line: &str, names: &Names) -> BTreeSet<Key> {
     keys.map(|(key, _)| Key::from_bytes(&key).unwrap()).filter(|key| *key != Key::Meta).collect()
 }
 
-/// The seed of a steady state: a session whose window is full, a TaskTracker, a group that has had jobs.
+/// Returns a state machine in a steady state: a session with a full window, a TaskTracker, and a group that
+/// has had jobs.
 fn busy_machine(names: &mut Names) -> Machine {
     let mut machine = Machine::open(Arc::new(NoBase)).unwrap();
     written(&mut machine, "at 60000 open c1", names);
@@ -50,9 +53,10 @@ fn a_one_shot_job_touches_at_most_six_keys_of_its_own() {
     let job = live(&format!("at 60001 submit t1 trade req=c1:{}", CLIENT_WINDOW + 1));
     let dispatched = live("at 60002 dispatch w1 1");
     live(&format!("at 60003 complete {dispatched}.0 success of={job}.0/0"));
-    // The answer of a job a window ago goes when this one's comes: each job pays for one of both.
+    // Storing this job's response deletes the one that leaves the window, so each job costs one insert and
+    // one delete.
     let first = "1.0".parse().map(|client| Key::Answer(client, 1)).unwrap();
-    assert_eq!(puts.remove(&first), Some(1), "the oldest answer leaves the window");
+    assert_eq!(puts.remove(&first), Some(1), "the oldest response must leave the window");
     let is_shared = |key: &Key| matches!(key, Key::Group(_) | Key::Client(_));
     for (key, puts) in &puts {
         println!("{} {puts} x {key:?}", if is_shared(key) { "shared" } else { "own   " });
@@ -73,7 +77,8 @@ fn one_entry_for_submit_and_dispatch_and_a_batch_share_what_they_can() {
     let line = format!("at 60001 submit {} {request}", jobs.join(" , "));
     let keys = written(&mut machine, &line, &names);
     println!("{} keys for the submit of 100 jobs", keys.len());
-    // A job, its task key and its run each; the answer, the one that leaves, the session and the group once.
+    // Each job writes its row, its task key and its run. The new response, the evicted response, the session
+    // and the group are written once.
     assert_eq!(keys.len(), 3 * 100 + 4);
 }
 
@@ -100,8 +105,8 @@ fn a_live_run_that_ends_within_a_layer_never_reaches_the_disk() {
         };
         keys.into_iter().filter_map(of_runs).collect::<Vec<_>>()
     };
-    assert_eq!(live(true), [None], "what a layer before it wrote is deleted");
-    assert_eq!(live(false), [], "within one layer there is nothing to delete");
+    assert_eq!(live(true), [None], "a run that an earlier write buffer stored needs a tombstone");
+    assert_eq!(live(false), [], "a run that starts and ends in one write buffer needs no tombstone");
 }
 
 #[test]
@@ -122,7 +127,7 @@ fn a_task_id_after_all_that_the_disk_has_is_not_looked_for() {
     };
     let looked = ["t5", "t6", "t4", "t6", "t7"].map(|task| looks_for(task, "trade"));
     assert_eq!(looked, [false, false, true, true, false]);
-    assert!(!looks_for("t1", "another"), "each group has an end of its own");
+    assert!(!looks_for("t1", "another"), "each group tracks its own highest task id");
 }
 
 #[test]
@@ -143,7 +148,7 @@ fn a_run_that_only_the_disk_has_is_looked_up_once_until_it_ends() {
     };
     play("at 1000 online w1 trade 9");
     let jobs = play("at 2000 submit t1 trade at=5000 , t2 trade at=5000");
-    assert_eq!(jobs, [], "new jobs cannot be there");
+    assert_eq!(jobs, [], "new jobs need no lookup in the base store");
     let ripe = play("at 5000 tick");
     assert_eq!(ripe.len(), 4, "two jobs and their runs: {ripe:?}");
     assert_eq!(play("at 5001 dispatch w1 9"), []);

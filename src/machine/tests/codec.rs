@@ -1,4 +1,5 @@
-//! Bytes: golden ones for every shape that is stored or sent, there and back for any, errors for what is none.
+//! Codec tests: golden bytes for everything that is stored or sent, round trips of arbitrary values, and
+//! errors for invalid input.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -23,9 +24,9 @@ use crate::machine::command::Return;
 use crate::machine::row::Row;
 use crate::machine::{Command, Key, codec};
 
-/// Values to choose samples from: so many that each variant within each comes.
+/// The number of values from which samples are chosen. It is large enough to include every nested variant.
 const DRAWN: usize = 4000;
-/// A sample of each multiple of this length shows more of the fields.
+/// The golden file has a sample for each multiple of this length, because longer samples fill more fields.
 const RICH_BYTES: usize = 60;
 const FILE: &str = include_str!("../testdata/golden_bytes.txt");
 
@@ -36,8 +37,8 @@ struct Golden<T> {
     decode: fn(Bytes) -> Result<T, CodecError>,
 }
 
-/// What was written once must be read for ever, as the same value. A new variant adds a sample; a line that is there
-/// already must never change, and a rewrite by `UPDATE_EXPECT=1` that changes one is a broken format.
+/// Bytes that were written once must always decode to the same value. A new variant adds a sample, but an
+/// existing line must never change. If `UPDATE_EXPECT=1` changes one, the format is broken.
 #[test]
 fn golden_bytes_read_as_they_always_did() {
     let command = Golden { name: "command", encode: |it| encode_command(it), decode: decode_command };
@@ -52,7 +53,8 @@ fn golden_bytes_read_as_they_always_did() {
 }
 
 impl<T: Debug + PartialEq> Golden<T> {
-    /// The file's own lines, read and written again, and samples of what they do not show yet.
+    /// Decodes and re-encodes the file's samples, then adds samples for features that the file does not cover
+    /// yet.
     fn lines(&self, any: impl Strategy<Value = T>) -> String {
         let mut seen = BTreeSet::new();
         let mut text = String::new();
@@ -80,7 +82,7 @@ impl<T: Debug + PartialEq> Golden<T> {
 }
 
 impl<T: Debug> Golden<T> {
-    /// What a value shows: the variants within it, and whether it is one with its fields filled.
+    /// Returns the features that a value covers: the names of its variants and its size classes.
     fn words(&self, value: &T) -> BTreeSet<String> {
         let mut words = words(value);
         let text = format!("{value:?}");
@@ -91,7 +93,7 @@ impl<T: Debug> Golden<T> {
     }
 }
 
-/// The names of the types and variants within a value.
+/// Returns the names of the types and variants in a value.
 fn words(value: &impl Debug) -> BTreeSet<String> {
     let is_name = |word: &&str| {
         let mut chars = word.chars();
@@ -104,7 +106,7 @@ fn words(value: &impl Debug) -> BTreeSet<String> {
     text.split(|c: char| !c.is_alphanumeric()).filter(is_name).map(str::to_owned).collect()
 }
 
-/// Always the same values: the seed is a constant.
+/// Generates values from a fixed seed, so that they are the same in every run.
 fn draw<T: Debug>(any: impl Strategy<Value = T>) -> Vec<T> {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
     let mut runner = TestRunner::new_with_rng(Config::default(), rng);
@@ -229,7 +231,7 @@ proptest! {
         prop_assert!(decode_row(longer.into()).is_err());
     }
 
-    /// Whatever the bytes are: an error, or a value that can be shown and reads back.
+    /// Corrupted bytes must produce either an error or a value that can be formatted and round-trips.
     #[test]
     fn garbled_bytes_never_panic(
         entry in arbitrary::entry(),
@@ -262,7 +264,7 @@ fn garble(bytes: &Bytes, flips: &[(prop::sample::Index, u8)]) -> Bytes {
     bytes.into()
 }
 
-/// A frame of this tag whose body claims what it does not have.
+/// Builds a frame with the given lengths in its header, which need not match the body.
 fn frame(tag: u8, body_bytes: u32, tail_bytes: u32, body: &[u8]) -> Bytes {
     let (body_bytes, tail_bytes) = (body_bytes.to_le_bytes(), tail_bytes.to_le_bytes());
     [&[tag, 1][..], &body_bytes, &tail_bytes, body].concat().into()
@@ -275,10 +277,11 @@ fn what_claims_to_be_huge_is_refused_before_it_is_believed() {
     assert!(matches!(decode_entry(entry), Err(CodecError::TooLarge { what: "the number of commands", .. })));
     assert!(matches!(decode_command(frame(2, all, 0, &[])), Err(CodecError::TooLarge { .. })));
     assert!(matches!(decode_command(frame(2, 0, all, &[])), Err(CodecError::Truncated { have: 0, .. })));
-    // Vectors, strings and byte strings inside a body that claim 2^32 - 1 and 2^64 - 1 elements.
+    // Vectors, strings and byte strings whose length prefix is 2^32 - 1 or 2^64 - 1.
     for claim in [[&[252][..], &[255; 4]].concat(), [&[253][..], &[255; 8]].concat()] {
         let after = |before: &[u8]| [before, &claim].concat();
-        // A client's identity, results, executions, plans, lines; a submit's jobs, a request id.
+        // The prefix is used for a client's identity, results, executions, plans, log lines, a submit's jobs
+        // and a request id.
         for (tag, body) in [1, 9, 10, 11, 12, 14]
             .map(|tag| (tag, after(&[])))
             .into_iter()
@@ -287,7 +290,8 @@ fn what_claims_to_be_huge_is_refused_before_it_is_believed() {
             let bytes = frame(tag, u32::try_from(body.len()).unwrap(), 0, &body);
             assert!(matches!(decode_command(bytes), Err(CodecError::Body { .. })), "command {tag}");
         }
-        // A mark's bytes, a live run's group, an answer's vector.
+        // The prefix is used for the bytes of a mark, the group of an active run and the vector of a stored
+        // response.
         for (tag, body) in [(1, after(&[])), (6, after(&[])), (14, after(&[0]))] {
             let bytes = frame(tag, u32::try_from(body.len()).unwrap(), 0, &body);
             assert!(matches!(decode_row(bytes), Err(CodecError::Body { .. })), "row {tag}");
@@ -310,6 +314,6 @@ fn versions_and_tags_of_newer_releases_are_named() {
     assert_eq!(decode_command(frame(99, 0, 0, &[])), Err(CodecError::Tag(99)));
     assert_eq!(decode_row(frame(99, 0, 0, &[])), Err(CodecError::Tag(99)));
     assert_eq!(decode_reply(frame(8, 0, 0, &[])), Err(CodecError::Tag(8)));
-    let problem = codec::decode_row(frame(3, 1, 0, &[1])).expect_err("no job").to_string();
-    assert!(problem.starts_with("the body of tag 3 is wrong: "), "{problem}");
+    let problem = codec::decode_row(frame(3, 1, 0, &[1])).expect_err("the body is not a valid job row").to_string();
+    assert!(problem.starts_with("invalid body for tag 3: "), "{problem}");
 }

@@ -1,4 +1,5 @@
-//! The same log gives the same bytes: twice, whatever the layers do, and in the next release.
+//! Tests that the same log produces the same state on every replay, with any flush pattern, and in the next
+//! release.
 
 use std::sync::Arc;
 
@@ -50,14 +51,14 @@ fn the_same_log_gives_the_same_digest_replies_and_effects_whatever_the_layers_do
             }
         };
         let flushed = apply_all(&log, flush, Arc::clone(&base));
-        assert_eq!(never, again, "{name} twice");
-        assert_eq!(never, sealed, "{name} in layers");
-        assert_eq!(never, flushed, "{name} through a disk");
+        assert_eq!(never, again, "{name}: a second replay differs");
+        assert_eq!(never, sealed, "{name}: sealing write buffers changes the result");
+        assert_eq!(never, flushed, "{name}: flushing to the base store changes the result");
     }
 }
 
-/// An old log must do in a new release what it did in the old one, or a rolling upgrade diverges. If this changes, the
-/// change in `apply` belongs behind a feature level.
+/// An old log must have the same result in a new release, or replicas diverge during a rolling upgrade. If
+/// this digest changes, the change to `apply` must be gated by a feature level.
 #[test]
 fn the_digest_of_all_stories_is_what_it_was() {
     let raises =
@@ -73,8 +74,8 @@ fn the_digest_of_all_stories_is_what_it_was() {
 fn every_write_and_every_changed_limit_is_in_the_digest() {
     let digest = |script: &str| apply_all(&story::log_of(script), |_, _| {}, Arc::default()).0;
     let (one, other) = (digest("at 1 submit t1 trade"), digest("at 1 submit t1 trade payload=x"));
-    assert_ne!(one, other, "a payload");
-    assert_ne!(digest("at 1 limits runs=1"), digest("at 1 limits runs=2"), "a limit");
-    assert_ne!(digest("at 1 submit t1 trade"), digest("at 2 submit t1 trade"), "a time");
-    assert_eq!(digest("at 1 tick"), Machine::open(Arc::new(NoBase)).unwrap().digest(), "nothing changed");
+    assert_ne!(one, other, "the payload must affect the digest");
+    assert_ne!(digest("at 1 limits runs=1"), digest("at 1 limits runs=2"), "a limit must affect the digest");
+    assert_ne!(digest("at 1 submit t1 trade"), digest("at 2 submit t1 trade"), "the time must affect the digest");
+    assert_eq!(digest("at 1 tick"), Machine::open(Arc::new(NoBase)).unwrap().digest(), "an idle tick must not affect the digest");
 }

@@ -1,4 +1,4 @@
-//! Lists that ask for some jobs: they show what a look at all jobs would, and look at few.
+//! Tests that filtered listings return the same jobs as a full scan, and read few rows.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use crate::domain::{Identity, JobId, NodeGroup, TaskId, Timestamp};
 use crate::machine::row::{Fate, SkipReason};
 use crate::machine::{JobFilter, JobList, JobState, Machine, Order, Rows, Span};
 
-/// A page after the other, as the rows of one moment tell them.
+/// Reads all pages of a listing from one snapshot.
 fn all(rows: &Rows<'_>, machine: &Machine, filter: &JobFilter, order: Order) -> Vec<JobId> {
     let (mut ids, mut after) = (Vec::new(), None);
     loop {
@@ -83,7 +83,8 @@ fn some_jobs_are_found_as_by_a_look_at_all_jobs() {
     assert!(seeds().count() < 2 || found.len() > 20, "only {found:?} matched anything");
 }
 
-/// Rows that are read for a page of ten dead jobs, of each of some filters, among so many that have ended.
+/// Creates `jobs` finished jobs and returns, for each of several filters, the number of rows that a page of
+/// ten reads.
 fn rows_read(jobs: u64) -> Vec<usize> {
     let mut world = World::new();
     world.play("online w1 trade 1000");
@@ -143,7 +144,7 @@ fn a_list_of_what_lives_looks_at_nothing_that_has_ended() {
     let ended: Vec<String> =
         runs.iter().map(|(execution, run)| format!("{execution} success of={run}")).collect();
     world.play(&format!("complete {}", ended.join(" , ")));
-    // More than are noted one by one.
+    // These are more jobs than an index snapshot can hold.
     world.play(&batch("new", "at=99999999"));
     world.flush();
     world.base.take_read();
@@ -154,5 +155,5 @@ fn a_list_of_what_lives_looks_at_nothing_that_has_ended() {
     }
     let read = world.base.take_read();
     assert!(read < 1_000, "{read} rows");
-    assert_eq!(Arc::strong_count(&world.base), 2, "nobody keeps the disk");
+    assert_eq!(Arc::strong_count(&world.base), 2, "a listing must not keep a reference to the base store");
 }

@@ -1,4 +1,5 @@
-//! What the leader finds saves the replicas their reading, and whatever happens until it is applied, all of them forget the same.
+//! Tests purges that the leader's search plans: they save reads on the replicas, and all replicas purge the
+//! same rows whatever happens before the command is applied.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -46,17 +47,18 @@ impl Replica {
 }
 
 struct Cluster {
-    /// Has all since the search in its layers.
+    /// Still has all changes since the search in its write buffers.
     leader: Replica,
-    /// Has all on disk, so it takes nobody's word.
+    /// Flushes after every entry, so it must verify the plan by reading the rows.
     prompt: Replica,
-    /// Gets `Expire` where the others get `Forget`.
+    /// Applies `Expire` where the others apply `Forget`.
     plain: Replica,
     names: Names,
 }
 
 impl Cluster {
-    /// Job 4.N has the task id `task(N)` and the execution 5.N. All are dead and on disk, and more than are kept.
+    /// Creates more dead jobs than the limit retains, and flushes them. Job 4.N has the task id `task(N)` and
+    /// the execution 5.N.
     fn with_old_jobs(task: impl Fn(usize) -> String) -> Cluster {
         let (leader, prompt, plain) = (Replica::new(), Replica::new(), Replica::new());
         let mut cluster = Cluster { leader, prompt, plain, names: Names::default() };
@@ -82,14 +84,14 @@ impl Cluster {
         self.prompt.flush();
     }
 
-    /// With all on disk.
+    /// Flushes the leader and runs its search.
     fn search(&mut self) -> Forget {
         self.leader.flush();
         let tables = self.leader.machine.tables();
         tables.oldest().unwrap().read().unwrap().unwrap().found(tables).unwrap().unwrap()
     }
 
-    /// Whether what was found was used.
+    /// Applies the plan on all replicas. Returns whether the plan was used.
     fn forget(&mut self, found: Forget) -> bool {
         let entry = |command| LogEntry { at: Timestamp::from_millis(1), commands: vec![command] };
         let forget = entry(Command::Forget(found));
@@ -111,12 +113,12 @@ fn ascending(n: usize) -> String {
     format!("t{n:03}")
 }
 
-/// Old and kept ones by turns.
+/// Task ids for which purged and retained jobs are interleaved.
 fn scattered(n: usize) -> String {
     format!("t{:03}", n * 127 % JOBS)
 }
 
-/// Three clients, each with ids that ascend.
+/// Task ids of three clients, each of which uses ascending ids.
 fn by_client(n: usize) -> String {
     format!("c{}-{n:03}", n % 3)
 }
@@ -132,7 +134,7 @@ fn a_replica_reads_neither_the_jobs_that_it_forgets_nor_their_task_keys() {
         let index = cluster.leader.machine.applied_index();
         assert!(found.seen < index && cluster.forget(found));
         let (read, all) = (cluster.leader.base.take_read(), cluster.prompt.base.take_read());
-        assert!(all >= read + 2 * (JOBS - KEPT), "{read} rows, and {all} where they are checked");
+        assert!(all >= read + 2 * (JOBS - KEPT), "the leader read {read} rows, and the verifying replica read {all}");
         let jobs = cluster.leader.rows().iter().filter(|(key, _)| matches!(key, Key::Job(_))).count();
         assert_eq!(jobs, KEPT + 1);
         cluster.assert_as_with_expire(&task(1));
@@ -148,7 +150,7 @@ fn task_ids_that_ascend_go_in_one_range_for_each_client() {
     }
 }
 
-/// What may happen to old jobs, and whether what was found before is still of use where task ids ascend.
+/// Commands that are applied after the search, and whether the plan remains usable if task ids ascend.
 const MEANWHILE: [(&str, bool); 9] = [
     ("retry 4.100", false),
     ("delete 4.100", false),
@@ -192,7 +194,7 @@ fn what_is_not_on_disk_yet_is_seen_by_the_search() {
             let tables = cluster.leader.machine.tables();
             let read = tables.oldest().unwrap().read().unwrap();
             if let Some(found) = read.and_then(|read| read.found(tables).unwrap()) {
-                // From now on nothing tells the leader of it.
+                // After the flush, the leader's write buffers no longer show the change.
                 cluster.leader.flush();
                 cluster.play("tick");
                 assert!(cluster.forget(found), "{line}");
@@ -209,8 +211,8 @@ fn what_is_on_disk_is_stepped_around() {
         cluster.play(line);
         let found = cluster.search();
         cluster.play("tick");
-        let plain: u32 = found.jobs.iter().map(|stretch| stretch.jobs).sum();
-        assert!(plain as usize >= JOBS - KEPT - 1 && cluster.forget(found), "{line}");
+        let planned: u32 = found.jobs.iter().map(|stretch| stretch.jobs).sum();
+        assert!(planned as usize >= JOBS - KEPT - 1 && cluster.forget(found), "{line}");
         cluster.assert_as_with_expire(line);
     }
 }
@@ -237,7 +239,8 @@ fn a_search_that_a_layer_overtakes_is_void() {
     assert!(read.is_overtaken(cluster.leader.machine.tables()));
 }
 
-/// Most jobs are plain and end about in their order, as under load. The leader's layers go to disk at any time.
+/// A random workload in which most jobs run once and end roughly in order, as under load. The leader flushes
+/// at random times.
 struct Busy {
     cluster: Cluster,
     chance: Chance,
@@ -336,5 +339,5 @@ fn whoever_takes_the_leaders_word_forgets_the_same_as_who_checks_it() {
             }
         }
     }
-    assert!(used > 100 && in_vain > 10, "{used} were used, {in_vain} not");
+    assert!(used > 100 && in_vain > 10, "{used} plans were used and {in_vain} were discarded");
 }

@@ -1,4 +1,4 @@
-//! Golden bytes of the stored shapes that retries, dismissals and replacements have from feature level 7 on.
+//! Golden bytes of the formats that feature level 7 added for retries, dismissals and replacements.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::machine::level::EXTENSIONS;
 use crate::machine::{Key, Machine, NoBase};
 
 const STORIES: [&str; 4] = ["dead_queue", "dead_run_retention", "queued_retries", "unchanged_replace"];
-/// Each name is a field or variant that must have a sample.
+/// Each entry is a fragment of `Debug` output that identifies a field or variant that must have a sample.
 const SHAPES: [&str; 17] = [
     "Dismiss(Dismiss { request: None, run: Id",
     "run: LastDead",

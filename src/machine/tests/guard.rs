@@ -20,7 +20,7 @@ fn cancel(job: JobId) -> Command {
     Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(job), reason: String::new() })
 }
 
-/// By a token for the kind `own` in the group `trade`.
+/// Wraps a command as if it came from a token that is limited to the kind `own` in the group `trade`.
 fn guarded(act: Command) -> Command {
     let scope =
         Scope { groups: vec![NodeGroup::new("trade").unwrap()], kinds: vec![Kind::new("own").unwrap()] };

@@ -1,4 +1,4 @@
-//! Lists while the tables change: a row that does not change is on exactly one page, whatever happens to the others.
+//! Tests pagination under concurrent changes: a row that does not change appears on exactly one page.
 //!
 //! `RAFTSMAN_SEED=7` replays one seed.
 
@@ -42,7 +42,7 @@ impl Chance {
     }
 }
 
-/// A machine on a disk, told by the words of the stories.
+/// A state machine on an in-memory base store, driven by lines of the scenario script language.
 pub(super) struct World {
     pub(super) machine: Machine,
     pub(super) base: Arc<MemoryBase>,
@@ -65,7 +65,7 @@ impl World {
         self.names.remember(&entry, &applied);
     }
 
-    /// Some of the rows go to disk, so that lists read through layers.
+    /// Flushes the write buffer, so that listings read from both the base store and later write buffers.
     pub(super) fn flush(&mut self) {
         if let Some(layer) = self.machine.seal() {
             self.base.write(&layer);
@@ -73,7 +73,7 @@ impl World {
         }
     }
 
-    /// Begins again with what is on disk, and looks through it.
+    /// Reopens the state machine from the base store and rebuilds the secondary index.
     pub(super) fn reopen(&mut self) {
         self.flush();
         self.machine = Machine::open(Arc::clone(&self.base) as _).unwrap();
@@ -81,7 +81,7 @@ impl World {
         tables.catalogue().fill(&**tables.base(), &|| true).unwrap();
     }
 
-    /// A group of jobs of all sorts, in all states.
+    /// Creates jobs of all types and in all states.
     pub(super) fn populate(&mut self, chance: &mut Chance) {
         for (who, group) in [("w1", "trade"), ("w2", "stock")] {
             self.play(&format!("online {who} {group} 40"));
@@ -108,7 +108,7 @@ impl World {
         ));
     }
 
-    /// Something happens to some of the rows.
+    /// Applies a random change.
     pub(super) fn change(&mut self, chance: &mut Chance) {
         self.at += chance.below(40);
         match chance.below(10) {
@@ -171,8 +171,8 @@ impl World {
         let page =
             self.machine.tables().search_log(LogOf::All, order, &filter, |_| true, after, limit).unwrap();
         assert!(page.rows.len() <= limit);
-        // A place goes out as text and comes back.
-        let next = page.next.map(|place| place.to_string().parse::<LogPlace>().expect("it reads back"));
+        // Round-trip the cursor through its text form, as a page token does.
+        let next = page.next.map(|place| place.to_string().parse::<LogPlace>().expect("a formatted cursor can be parsed"));
         (page.rows, next)
     }
 
@@ -190,7 +190,7 @@ impl World {
     }
 }
 
-/// What an entry is of, and all that it says.
+/// Returns the identity and the content of an entry, for comparisons.
 fn told(entry: &Entry) -> (JobId, Option<RunId>, String) {
     let run = entry.view.run.as_ref();
     let state = run.map(|run| match &run.state {
@@ -208,7 +208,8 @@ pub(super) fn seeds() -> std::ops::RangeInclusive<u64> {
     }
 }
 
-/// How many rows were on no page, and on more than one, of those that were there at both ends and did not change.
+/// Pages through a queue while it changes. Returns the number of unchanged rows, and how many of them were
+/// missed or duplicated.
 fn pages_under_change(seed: u64, queue: Queue) -> (usize, usize, usize) {
     let mut chance = Chance(seed);
     let mut world = World::new();
@@ -220,8 +221,8 @@ fn pages_under_change(seed: u64, queue: Queue) -> (usize, usize, usize) {
         let limit = 1 + chance.below(5) as usize;
         let (rows, next) = world.page(queue, &filter, place.as_ref(), limit);
         rows.iter().for_each(|row| *seen.entry(told(row)).or_default() += 1);
-        // A place goes out as text and comes back.
-        place = next.map(|place| place.to_string().parse().expect("it reads back"));
+        // Round-trip the cursor through its text form, as a page token does.
+        place = next.map(|place| place.to_string().parse().expect("a formatted cursor can be parsed"));
         if place.is_none() {
             break;
         }
@@ -455,7 +456,7 @@ fn the_history_of_nodes_is_listed_by_group_identity_event_and_time() {
     let any = NodeEventFilter::default;
     let all = list(&any());
     assert_eq!(all.len(), 5 + 4 + 5 + 4 + 1);
-    assert!(all.windows(2).all(|pair| pair[0].position > pair[1].position), "the newest first");
+    assert!(all.windows(2).all(|pair| pair[0].position > pair[1].position), "events must be listed newest first");
     let of_stock = list(&NodeEventFilter { node_group: Some(NodeGroup::new("stock").unwrap()), ..any() });
     assert_eq!(of_stock.len(), 9);
     let went = NodeEventFilter { identity: Some(Identity::new("w1").unwrap()), online: Some(false), ..any() };
@@ -465,7 +466,7 @@ fn the_history_of_nodes_is_listed_by_group_identity_event_and_time() {
     assert_eq!(list(&NodeEventFilter { at, ..any() }).len(), 4);
 }
 
-/// What the feed has for a reader, one at a time, so that numbers within an entry are kept.
+/// Reads the feed one line at a time, which tests resuming in the middle of a log entry.
 fn fed_lines(world: &World, cursor: &mut Cursor) -> String {
     let mut lines = String::new();
     loop {
@@ -517,7 +518,7 @@ fn the_feed_tells_each_line_once_in_its_order_and_what_was_missed() {
         (5, 2) Fate(Cancelled, "cancelled")
     "#]]
     .assert_eq(&lines);
-    // A reader that comes too late.
+    // A reader that falls behind misses lines.
     let cursor = world.machine.feed().from_now(world.machine.applied_index());
     let early = cursor.number;
     for round in 0..8 {
@@ -528,7 +529,7 @@ fn the_feed_tells_each_line_once_in_its_order_and_what_was_missed() {
     assert_eq!(fed.missed + fed.lines.len() as u64, 8 * 9_000);
     assert!(fed.missed > 0 && !fed.has_gap);
     let (_, has_gap) = world.machine.feed().seek(early);
-    assert!(has_gap, "who comes from elsewhere learns that lines are gone, not how many");
+    assert!(has_gap, "a reader that seeks by line number must detect the gap, although not its size");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A disk in memory: what a sealed layer would be written to.
+//! An in-memory base store that sealed write buffers are flushed to. It counts reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use crate::machine::{Base, BaseError, Key, Layer, RawRow};
 #[derive(Debug, Default)]
 pub(super) struct MemoryBase {
     rows: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
-    /// The keys that were looked for, one by one or together.
+    /// The keys of all point lookups, whether single or batched.
     looked_for: Mutex<Vec<Vec<u8>>>,
-    /// Rows that were read in any way.
+    /// The number of rows that lookups and scans have read.
     read: AtomicUsize,
 }
 
 impl MemoryBase {
-    /// Writes one layer, as one batch.
+    /// Writes one write buffer atomically.
     pub(super) fn write(&self, layer: &Layer) {
         let mut rows = self.rows.lock();
         layer.cleared().for_each(|(from, to)| rows.retain(|key, _| !(&from..&to).contains(&key)));
@@ -30,7 +30,7 @@ impl MemoryBase {
         }
     }
 
-    /// How many rows were read since this was asked last.
+    /// Returns the number of rows that were read since the last call.
     pub(super) fn take_read(&self) -> usize {
         self.read.swap(0, Ordering::Relaxed)
     }
@@ -41,7 +41,7 @@ impl MemoryBase {
         rows
     }
 
-    /// What was looked for since this was asked last.
+    /// Returns the keys that were looked up since the last call.
     pub(super) fn take_looked_for(&self) -> Vec<Key> {
         let keys = std::mem::take(&mut *self.looked_for.lock());
         keys.iter().map(|key| Key::from_bytes(key).unwrap()).collect()

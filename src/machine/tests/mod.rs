@@ -1,4 +1,5 @@
-//! The proof of the machine: stories, golden bytes, a model, the count of keys.
+//! Tests of the state machine: scripted scenarios, golden bytes, comparison with a reference model, and I/O
+//! budgets.
 
 mod alarm_model;
 mod arbitrary;

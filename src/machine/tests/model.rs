@@ -1,8 +1,9 @@
-//! The machine told again, as plainly as possible: jobs with their runs in one map, everything by looking at all of it.
+//! A reference model of the state machine, written as simply as possible: one map of jobs with their runs,
+//! and full scans.
 //!
-//! Written from the contract, not from the machine: no layers, no indexes, no budgets, an instant at a time. It shares
-//! only the words (commands, replies, ids) with what it is compared with. Not here: the job log's lines, and the limit
-//! on the number of finished runs.
+//! It follows the specification rather than the implementation. It has no write buffers, indexes or work
+//! limits, and it settles one occurrence at a time. It shares only types (commands, replies and ids) with the
+//! state machine. It does not model the lines of the job log or the limit on the number of finished runs.
 
 mod acts;
 mod executions;
@@ -33,39 +34,39 @@ use crate::machine::token::SetToken;
 pub(super) struct Model {
     pub(super) now: Timestamp,
     pub(super) limits: Limits,
-    /// The feature level; 0 before it was raised.
+    /// The feature level, or 0 if it was never raised.
     level: u32,
     tokens: BTreeSet<TokenId>,
     index: u64,
     ordinal: u32,
     pub(super) jobs: BTreeMap<JobId, Job>,
-    /// Who has, or last had, a key.
+    /// The job that holds each task key, or held it last.
     keys: BTreeMap<(NodeGroup, TaskId), JobId>,
     pub(super) trackers: BTreeMap<(NodeGroup, Identity), Tracker>,
     pub(super) clients: BTreeMap<ClientId, Client>,
     requests: BTreeMap<RequestId, (Timestamp, (Fingerprint, Reply))>,
-    /// The node groups of which nothing is dispatched.
+    /// The paused node groups.
     pub(super) paused: BTreeSet<NodeGroup>,
     pub(super) alarms: Alarms,
-    /// When a periodic job ended: its own end keeps it like a finished run would.
+    /// The end markers of periodic jobs. A marker retains its job in the same way as a finished run.
     ends: BTreeSet<(Timestamp, JobId)>,
-    /// By the group of JobClients that shall hear it, in the order of their runs.
+    /// The feedback of each group of JobClients.
     pub(super) feedback: BTreeMap<NodeGroup, Feedback>,
-    /// The history of nodes: when, who, which session, whether it came.
+    /// The node history: time, node, session, and whether the node connected.
     pub(super) events: Vec<(Timestamp, (NodeGroup, Identity), SessionId, bool)>,
-    /// Groups that were ever counted.
+    /// The groups that have counters.
     groups: BTreeSet<NodeGroup>,
-    /// What was counted of each group that cannot be seen any more by looking at what is left.
+    /// For each group, the counts that cannot be derived from the remaining runs.
     pub(super) counts: BTreeMap<NodeGroup, Counts>,
-    /// How many runs of deleted jobs the next `Expire` takes away.
+    /// For each group, the number of runs of deleted jobs that the next `Expire` purges.
     leftover: BTreeMap<NodeGroup, u64>,
-    /// The rows of the series: minute, table, group and node.
+    /// The keys of the time series: minute, table, group and node.
     pub(super) series: BTreeSet<(Timestamp, u8, String, String)>,
-    /// How often something rare happened.
+    /// Coverage counters: how often each rare case was reached.
     pub(super) rare: BTreeMap<&'static str, u64>,
 }
 
-/// What a group of JobClients shall hear, and what became of the rest.
+/// The undelivered feedback of a group of JobClients, and the counts of all its feedback.
 #[derive(Debug, Default)]
 pub(super) struct Feedback {
     pub(super) told: BTreeMap<RunId, Telling>,
@@ -81,7 +82,7 @@ pub(super) struct Telling {
     pub(super) fate: Fate,
     ended: Timestamp,
     pub(super) tries: u32,
-    /// None is a dead letter.
+    /// `None` for a dead letter.
     pub(super) next_try: Option<Timestamp>,
 }
 
@@ -99,7 +100,7 @@ impl Feedback {
 pub(super) struct Job {
     pub(super) spec: Arc<JobSpec>,
     pub(super) revision: u32,
-    /// The revision that brought its schedule and misfire policy: what a plan must be about.
+    /// The revision that introduced the schedule and misfire policy. A plan must refer to it.
     pub(super) planned_by: u32,
     next_number: u64,
     pub(super) runs: BTreeMap<u64, Run>,
@@ -113,9 +114,9 @@ pub(super) struct Rhythm {
     pub(super) settled: Timestamp,
     pub(super) next: Next,
     pub(super) stalled: bool,
-    /// When the job was resumed, until the next plan.
+    /// The time at which the job was resumed. The next plan clears it.
     pub(super) resumed: Option<Timestamp>,
-    /// The run number of the last settled instants if they were skipped, and why.
+    /// The run number and reason of the last settled occurrences, if they were skipped.
     skipping: Option<(u64, SkipReason)>,
 }
 
@@ -130,7 +131,7 @@ pub(super) enum Next {
         interval: Millis,
         left: Option<u64>,
     },
-    /// Nothing comes; a one-shot revision may wait for what executes.
+    /// There are no further occurrences. With `restart`, a one-shot revision waits for the executing runs.
     Stopped {
         restart: bool,
     },
@@ -139,7 +140,7 @@ pub(super) enum Next {
 #[derive(Clone, Debug)]
 pub(super) struct Run {
     spec: Arc<JobSpec>,
-    /// Where it is dispatched: that of its job until it has executed.
+    /// The group in which the run is dispatched. It follows the job's group until the first execution.
     pub(super) group: NodeGroup,
     pub(super) revision: u32,
     pub(super) due: Timestamp,
@@ -151,9 +152,9 @@ pub(super) struct Run {
     pub(super) reclaims: u32,
     pub(super) stop: Option<Stop>,
     superseded: bool,
-    /// Asked for by hand while its job was suspended.
+    /// The run was requested manually while its job was suspended.
     despite: bool,
-    /// Completions that counted.
+    /// The results that were accepted.
     recorded: BTreeSet<(ExecutionId, Action)>,
     pub(super) rerun: reruns::Rerun,
 }
@@ -162,7 +163,7 @@ pub(super) struct Run {
 pub(super) enum State {
     Waiting(Timestamp),
     Ready,
-    /// Held: it goes on waiting until then, or is ready.
+    /// On resume, the run waits until the given time, or becomes ready if there is none.
     Suspended(Option<Timestamp>),
     Executing(ExecutionId, SessionId),
     Ended(Fate, Timestamp),
@@ -176,19 +177,19 @@ pub(super) struct Tracker {
     since: Timestamp,
     pub(super) capacity: u32,
     kinds: Vec<crate::domain::Kind>,
-    /// Whether an operator drained it, and whether it shall leave.
+    /// `Some` if the TaskTracker is drained. The value is whether it must exit.
     pub(super) drained: Option<bool>,
     pub(super) slots: Option<u32>,
 }
 
-/// What happened to a group's runs, beyond what those that are left show.
+/// The counts of a group that cannot be derived from its remaining runs.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Counts {
     pub(super) received: u64,
     pub(super) executed: BTreeMap<&'static str, u64>,
     pub(super) returned: u64,
     pub(super) stale: u64,
-    /// Runs that were forgotten.
+    /// The runs that were purged.
     pub(super) forgotten: Vec<Run>,
 }
 
@@ -240,7 +241,7 @@ impl Rhythm {
         }
     }
 
-    /// Takes the next instant.
+    /// Removes and returns the next occurrence.
     fn take(&mut self) -> Timestamp {
         match &mut self.next {
             Next::Planned { ahead, .. } => ahead.remove(0),
@@ -250,11 +251,11 @@ impl Rhythm {
                 *left = left.map(|left| left - 1);
                 instant
             }
-            Next::Stopped { .. } => unreachable!("a stopped job has no instant"),
+            Next::Stopped { .. } => unreachable!("a stopped recurrence has no occurrence"),
         }
     }
 
-    /// The known instants that are before `limit`; the second says that there may be more of them.
+    /// Returns the number of known occurrences before `limit`, and whether there may be more.
     fn before(&self, limit: Timestamp) -> (u64, bool) {
         match &self.next {
             Next::Planned { ahead, ended } => {
@@ -378,7 +379,8 @@ impl Model {
                 self.tick();
                 Reply::Done
             }
-            // `Expire` follows it, and leaves the same with or without it.
+            // The model stores no log lines. The tests follow each planned purge with `Expire`, which has the
+            // same result without it.
             Command::BizLog(_) | Command::Forget(_) => Reply::Done,
             Command::Expire => {
                 self.expire();
@@ -402,7 +404,7 @@ impl Model {
                 let feedback = self.feedback.entry(it.client_group.clone()).or_default();
                 let heard = it.runs.iter().filter(|run| feedback.told.remove(run).is_some()).count();
                 feedback.heard += heard as u64;
-                *self.rare.entry("feedback heard").or_default() += heard as u64;
+                *self.rare.entry("feedback acknowledged").or_default() += heard as u64;
                 Reply::Done
             }
             Command::FeedbackFailed(it) => {
@@ -454,7 +456,7 @@ impl Model {
     }
 }
 
-/// The fate of a run that shall have no further attempt.
+/// Returns the final state of a run that must not have another attempt.
 fn given_up(run: &Run) -> Option<Fate> {
     match run.stop {
         Some(Stop::Cancel) => Some(Fate::Cancelled),

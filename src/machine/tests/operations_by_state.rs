@@ -1,6 +1,6 @@
-//! What each operation answers in each state of a job, asked of the machine itself: all of it in `testdata`, which
-//! `UPDATE_EXPECT=1 cargo test --no-default-features --features machine operations_by_state` rewrites, and what users look up in
-//! `docs/guides/jobs.md`.
+//! Applies each operation to a job in each state and tabulates the results. The full table is in `testdata`,
+//! and `UPDATE_EXPECT=1 cargo test --no-default-features --features machine operations_by_state` rewrites it.
+//! `docs/guides/jobs.md` has a summary for users, which is checked here too.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use crate::domain::JobId;
 use crate::machine::reply::{ActAnswer, CancelAnswer, Refusal, Reply, SubmitAnswer, UpdateAnswer};
 use crate::machine::{JobState, Machine, NoBase};
 
-/// A state by its name, and the entries that bring job `trade/t` there; it is 3.0 where there is one.
+/// The name of a state, and the script lines that put job `trade/t` into it. The job's id is 3.0 if the job
+/// exists.
 struct State(&'static str, &'static [&'static str]);
 
 const ONLINE: [&str; 2] = ["at 1000 online w1 trade 9", "at 1000 tick"];
@@ -52,7 +53,7 @@ const PERIODIC: &[State] = &[
     ),
 ];
 
-/// The operations by their names.
+/// The name and script line of each operation.
 const OPERATIONS: &[(&str, &str)] = &[
     ("submit, ignore", "submit t trade"),
     ("submit, reject", "submit t trade reject"),
@@ -68,7 +69,8 @@ const OPERATIONS: &[(&str, &str)] = &[
     ("delete", "delete trade/t"),
 ];
 
-/// The states as `docs/guides/jobs.md` names them: of a job that runs once, and of one that is periodic.
+/// The name of each state in `docs/guides/jobs.md`, with the corresponding states of a one-shot job and a
+/// periodic job.
 const SHOWN_STATES: &[(&str, &str, &str)] = &[
     ("waits", "waiting for its time", "between instants"),
     ("ready", "ready", "ready"),
@@ -78,7 +80,7 @@ const SHOWN_STATES: &[(&str, &str, &str)] = &[
     ("ended", "finished: dead", "finished"),
 ];
 
-/// The operations as `docs/guides/jobs.md` names them.
+/// The name of each operation in `docs/guides/jobs.md`, with its name in [`OPERATIONS`].
 const SHOWN_OPERATIONS: &[(&str, &str)] = &[
     ("cancel", "cancel"),
     ("update", "update"),
@@ -113,7 +115,7 @@ impl Player {
         applied.replies.into_iter().next().unwrap()
     }
 
-    /// The state of the job that has, or last had, the key.
+    /// Returns the state of the job that holds the task key, or held it last.
     fn state(&self) -> String {
         let tables = self.machine.tables();
         let job: Option<JobId> = tables.find_job(&"trade".parse().unwrap(), &"t".parse().unwrap()).unwrap();
@@ -175,7 +177,7 @@ fn word(reply: &Reply) -> &'static str {
         Reply::Refused(Refusal::StillLive(_) | Refusal::NoDeadRun(_)) => "NOT_DEAD",
         Reply::Refused(Refusal::UnknownRun(_) | Refusal::UnknownJob) => "NOT_FOUND",
         Reply::Refused(Refusal::KeyTaken(_)) => "JOB_EXISTS",
-        other => panic!("{other:?} is no answer of these operations"),
+        other => panic!("unexpected reply {other:?}"),
     }
 }
 
@@ -198,14 +200,15 @@ fn table(page: &mut String, states: &[State]) {
     }
 }
 
-/// What an operation answers in a state, each by its name.
+/// Returns the result of the named operation in the named state.
 fn answer(states: &[State], state: &str, operation: &str) -> &'static str {
-    let state = states.iter().find(|one| one.0 == state).expect("it is one of the states");
-    let (_, line) = OPERATIONS.iter().find(|one| one.0 == operation).expect("it is one of the operations");
+    let state = states.iter().find(|one| one.0 == state).expect("the state name is listed");
+    let (_, line) = OPERATIONS.iter().find(|one| one.0 == operation).expect("the operation name is listed");
     word(&Player::in_state(state).play(&format!("at 1000 {line}")))
 }
 
-/// One answer where both types of jobs have the same, or where a periodic one has had no run yet.
+/// Formats a cell of the documented table. It has a single result if both job types agree, or if the periodic
+/// job has had no run yet.
 fn shown_answer(one_shot: &'static str, periodic: &'static str) -> String {
     match periodic {
         same if same == one_shot => one_shot.into(),
@@ -234,5 +237,5 @@ fn the_page_of_jobs_shows_the_answers_by_state() {
         writeln!(shown, "| {name} | {} |", answers.collect::<Vec<_>>().join(" | ")).unwrap();
     }
     let page = include_str!("../../../docs/guides/jobs.md");
-    assert!(page.contains(&shown), "docs/guides/jobs.md has another table than this:\n{shown}");
+    assert!(page.contains(&shown), "docs/guides/jobs.md must contain this table:\n{shown}");
 }

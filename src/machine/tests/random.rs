@@ -1,8 +1,9 @@
-//! Random commands, to the machine, to the model, and to a machine that lives on a disk and is dropped now and then.
+//! Differential test. It applies random commands to an in-memory state machine, to the reference model, and
+//! to a state machine that flushes to a base store and occasionally crashes.
 //!
-//! `RAFTSMAN_SEED=7` replays one seed, `RAFTSMAN_SEEDS=5000` plays more. The rare things that were reached are counted,
-//! and a run that did not reach them fails: it would have proved nothing. `RAFTSMAN_RECORD=file` keeps the last seed's log
-//! for `released`.
+//! `RAFTSMAN_SEED=7` replays one seed, and `RAFTSMAN_SEEDS=5000` runs more seeds. The test counts the rare
+//! cases that it reaches and fails if there are too few, because it would then prove little.
+//! `RAFTSMAN_RECORD=file` saves the log of the last seed for `released`.
 
 mod reruns;
 
@@ -40,18 +41,19 @@ use crate::machine::search::{Oldest, Read};
 use crate::machine::{Effect, Key, Layer, Machine, NoBase};
 
 const SEEDS: u64 = 32;
-/// These meet all rare things; the first ones do not.
+/// The seeds from this one on reach all rare cases, whereas the lowest seeds do not.
 const SEED_FIRST: u64 = 33;
 const STEPS: usize = 550;
-/// The model has no budget, so the machine gets enough of them.
+/// The number of `Expire` commands per entry. The model has no work limit, so the state machine needs several
+/// to keep up.
 const EXPIRES: usize = 8;
-/// The calendar of all cron jobs: an instant each this many milliseconds.
+/// The interval between the occurrences of every cron job, in milliseconds.
 const PERIOD: u64 = 700;
 
-/// How often each rare thing must have happened in a run of all seeds.
+/// How often each rare case must be reached across all seeds.
 const RARE: &[(&str, u64)] = &[
     ("stale completion", 200),
-    ("completed again", 100),
+    ("duplicate completion", 100),
     ("dead", 100),
     ("dead by reclaims", 40),
     ("reclaimed", 200),
@@ -61,14 +63,14 @@ const RARE: &[(&str, u64)] = &[
     ("stalled", 50),
     ("decided without a plan", 5),
     ("misfired", 100),
-    ("previous still live", 100),
+    ("previous run still active", 100),
     ("range extended", 100),
     ("next cycle before retry", 15),
     ("deadline passed", 50),
-    ("request again", 50),
+    ("duplicate request", 50),
     ("request too old", 100),
     ("another request under the same key", 50),
-    ("plan refused", 50),
+    ("plan rejected", 50),
     ("terminated", 20),
     ("updated", 100),
     ("updated while executing", 30),
@@ -82,37 +84,37 @@ const RARE: &[(&str, u64)] = &[
     ("dispatch in a paused group", 20),
     ("dispatch to a drained TaskTracker", 20),
     ("slots changed", 15),
-    ("retried by hand", 25),
+    ("retried manually", 25),
     ("expired", 300),
-    ("feedback heard", 100),
-    ("failed feedback again", 20),
+    ("feedback acknowledged", 100),
+    ("duplicate feedback failure", 20),
     ("feedback dropped", 20),
     ("dead letter", 20),
     ("dead letter dropped", 2),
-    ("feedback told again by hand", 15),
+    ("feedback retried manually", 15),
     ("feedback expired", 20),
-    ("no feedback of what never ran", 50),
+    ("no feedback for an unexecuted run", 50),
     ("suspended", 20),
-    ("held", 10),
+    ("run suspended", 10),
     ("resumed", 10),
-    ("suspended instants", 10),
+    ("occurrences skipped while suspended", 10),
     ("no retry of a suspended job", 3),
     ("triggered", 5),
     ("triggered early", 3),
     ("deleted", 5),
-    ("another revision", 10),
+    ("revision mismatch", 10),
     ("replaced session", 20),
-    ("event forgotten", 20),
+    ("node event purged", 20),
     ("group in use", 5),
     ("group deleted", 1),
     ("opened from disk", 100),
     ("replayed entries", 500),
-    ("read through three layers", 100),
+    ("read through three write buffers", 100),
     ("time went back", 50),
-    ("series forgotten", 100),
-    ("forgotten together", 20),
-    ("forgotten as found", 20),
-    ("not as found", 5),
+    ("time series purged", 100),
+    ("range deletes", 20),
+    ("purge plan used", 20),
+    ("purge plan discarded", 5),
 ];
 
 #[test]
@@ -120,7 +122,7 @@ fn machine_model_and_disk_agree_on_random_commands() {
     play(|seed| if seed.is_multiple_of(2) { FORGET } else { FIRST }, RARE);
 }
 
-/// Plays each seed at its feature level, and requires the rare things.
+/// Runs each seed at its feature level, and checks that the required rare cases were reached.
 fn play(level_of: fn(u64) -> u32, required: &[(&str, u64)]) {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seeds = match number("RAFTSMAN_SEED") {
@@ -145,7 +147,7 @@ fn play(level_of: fn(u64) -> u32, required: &[(&str, u64)]) {
         .iter()
         .filter(|(what, least)| rare.get(what).copied().unwrap_or_default() < *least)
         .collect();
-    assert!(!all || missed.is_empty(), "too rare: {missed:?} of {rare:?}");
+    assert!(!all || missed.is_empty(), "rare cases were not reached often enough: {missed:?}; reached: {rare:?}");
 }
 
 /// splitmix64 (Steele, Lea and Flood, 2014).
@@ -180,13 +182,13 @@ struct World {
     chance: Chance,
     /// The feature level from the first entry on.
     level: u32,
-    /// Of their own, since alarms meet nothing else.
+    /// A separate generator, because alarms are independent of all other state.
     alarm_chance: Chance,
-    /// Of its own, so that what is repeated changes no other choice.
+    /// A separate generator, so that deduplicated commands do not affect other choices.
     once_chance: Chance,
-    /// Of its own too.
+    /// A separate generator for the steps of the purge search.
     search_chance: Chance,
-    /// A search between its steps, and what the last one found.
+    /// The intermediate results of the purge search in progress, and the plan of the last one.
     oldest: Option<Oldest>,
     read: Option<Read>,
     found: Option<Forget>,
@@ -195,11 +197,11 @@ struct World {
     model: Model,
     disk: Disk,
     log: Vec<(u64, LogEntry)>,
-    /// Every execution that there was, with its run.
+    /// Every execution that was ever dispatched, with its run.
     executions: Vec<(ExecutionId, RunId)>,
 }
 
-/// A machine whose layers go to disk late and that is sometimes opened anew.
+/// A state machine that flushes its write buffers with a delay and is sometimes reopened.
 struct Disk {
     machine: Machine,
     base: Arc<MemoryBase>,
@@ -233,7 +235,8 @@ impl World {
         let is_rerun = self.level >= EXTENSIONS && self.chance.one_in(3);
         let mut commands = if is_rerun { self.reruns() } else { self.commands() };
         if self.alarm_chance.one_in(8) {
-            // First, since the model does not count the ids of the job log's lines.
+            // The alarm command goes first, because the model does not count the ids that job log lines
+            // consume.
             commands.insert(0, self.alarm());
         }
         let found = self.found.take_if(|_| commands.last() == Some(&Command::Expire));
@@ -261,7 +264,7 @@ impl World {
         self.disk_works();
         if forgets {
             let is_used = !applied.effects.contains(&Effect::NotAsFound);
-            self.rare(if is_used { "forgotten as found" } else { "not as found" }, 1);
+            self.rare(if is_used { "purge plan used" } else { "purge plan discarded" }, 1);
         }
         if self.chance.one_in(16) || forgets {
             self.compare();
@@ -271,13 +274,14 @@ impl World {
         }
     }
 
-    /// One step of the leader's search. The machine in memory never takes its word, and the one on disk mostly does.
+    /// Advances the leader's purge search by one step. The in-memory state machine always verifies the plan,
+    /// whereas the one with a base store usually trusts it.
     fn search_goes_on(&mut self) {
         let tables = self.disk.machine.tables();
         if let Some(oldest) = self.oldest.take() {
             self.read = oldest.read().unwrap();
         } else if let Some(read) = self.read.take() {
-            // Some stay for long, so that much happens to what they tell of.
+            // Keep some plans for a long time, so that their jobs change before they are applied.
             if !read.is_overtaken(tables) && (self.found.is_none() || self.search_chance.one_in(8)) {
                 self.found = read.found(tables).unwrap();
             }
@@ -303,21 +307,22 @@ impl World {
         }
     }
 
-    /// Seals, flushes, and now and then loses all that was not flushed.
+    /// Randomly seals and flushes write buffers, and sometimes simulates a crash that loses all unflushed
+    /// data.
     fn disk_works(&mut self) {
         let disk = &mut self.disk;
         if self.chance.one_in(3) {
             disk.sealed.extend(disk.machine.seal());
         }
         if disk.machine.sealed_layers() >= 2 {
-            *self.model.rare.entry("read through three layers").or_default() += 1;
+            *self.model.rare.entry("read through three write buffers").or_default() += 1;
         }
         if self.chance.one_in(4)
             && let Some(layer) = disk.sealed.pop_front()
         {
             disk.base.write(&layer);
             disk.machine.flushed(&layer);
-            *self.model.rare.entry("forgotten together").or_default() += layer.cleared().count() as u64;
+            *self.model.rare.entry("range deletes").or_default() += layer.cleared().count() as u64;
         }
         if self.chance.one_in(40) {
             self.open_again();
@@ -348,11 +353,11 @@ impl World {
         let differ = differing_lines(&machine, &model);
         assert!(differ.is_empty(), "machine and model differ:\n{differ}after {:#?}", self.log.last());
         let (counted, shown) = (tally::of_machine(&self.memory), tally::of_model(&self.model));
-        assert_eq!(counted, shown, "counters and what is there, after {:#?}", self.log.last());
+        assert_eq!(counted, shown, "the counters differ from the model's runs after {:#?}", self.log.last());
         assert_eq!(tally::series_of(&self.memory), self.model.series, "after {:#?}", self.log.last());
     }
 
-    /// What is forgotten together leaves the same rows as what is forgotten one by one.
+    /// Checks that range deletes leave the same rows as the individual deletes of feature level 1.
     fn compare_with_first_level(&self) {
         if self.level != FORGET {
             return;
@@ -368,7 +373,7 @@ impl World {
         assert_eq!(rows(&self.memory), rows(&first));
     }
 
-    // -- what is asked -----------------------------------------------------------------------------------------------
+    // Command generators.
 
     fn commands(&mut self) -> Vec<Command> {
         match self.chance.below(108) {
@@ -433,7 +438,8 @@ impl World {
         }
     }
 
-    /// One of few, so that the same key comes with the same request and with another.
+    /// Returns one of two fingerprints, so that a key is reused both for the same request and for a different
+    /// one.
     fn asks(&mut self) -> Fingerprint {
         Fingerprint::of("call", &[u8::from(self.chance.one_in(2))])
     }
@@ -477,7 +483,7 @@ impl World {
         spec
     }
 
-    /// Some of what another job would be, often of the right type.
+    /// Generates an update from some fields of another random job, usually of the same type.
     fn update(&mut self) -> Command {
         let request = self.request();
         let alive = self.model.jobs.iter().filter(|(_, job)| job.is_alive()).map(|(id, _)| *id);
@@ -543,7 +549,7 @@ impl World {
         JobRef::Key(group(&mut self.chance), task)
     }
 
-    /// What an operator holds back, or lets go; now and then with a request id that may come again.
+    /// Generates a pause, drain or concurrency command, sometimes with a request id that may be reused.
     fn held(&mut self) -> Command {
         let act = self.held_at_once();
         if !self.once_chance.one_in(3) {
@@ -605,7 +611,7 @@ impl World {
         executing
     }
 
-    /// Mostly a current one, sometimes one of long ago, rarely one of nobody.
+    /// Picks an execution: usually a current one, sometimes an old one, and rarely one that never existed.
     fn execution(&mut self) -> (ExecutionId, RunId) {
         let from = if self.chance.one_in(4) { self.executions.clone() } else { self.executing() };
         self.chance.pick(&from).unwrap_or_default()
@@ -643,7 +649,7 @@ impl World {
         OnJob { request, job, expected_revision, reason: String::new() }
     }
 
-    /// Mostly of a job that is suspended, so that more than its state is met.
+    /// Generates a resume, usually of a suspended job, so that the command gets past its state check.
     fn resume(&mut self) -> Command {
         let resting: Vec<JobId> =
             self.model.jobs.iter().filter(|(_, job)| job.suspended).map(|(id, _)| *id).collect();
@@ -735,7 +741,7 @@ impl World {
         })
     }
 
-    /// Of a group's feedback, or of what it never was.
+    /// Picks runs that have feedback for the group, or a random run if there are none.
     fn some_feedback(&mut self, group: &NodeGroup) -> Vec<RunId> {
         let of_group = self.model.feedback.get(group);
         let told: Vec<RunId> = of_group.into_iter().flat_map(|it| it.told.keys().copied()).collect();
@@ -762,7 +768,7 @@ impl World {
                 };
                 let failures = runs.into_iter().zip(attempts).map(failure).collect();
                 let failed = FeedbackFailed { client_group: client_group.clone(), failures };
-                // At the same time, so that nothing of it is due yet.
+                // Retry in the same entry, so that none of the failed items is due yet.
                 let retry = self.chance.one_in(2).then(|| self.feedback_retry_of(client_group));
                 [Command::FeedbackFailed(failed)].into_iter().chain(retry).collect()
             }
@@ -775,7 +781,7 @@ impl World {
         }
     }
 
-    /// Mostly of a group that has what may be told again.
+    /// Generates a feedback retry, usually for a group that has dead letters or items in backoff.
     fn feedback_retry(&mut self) -> Command {
         let now = self.model.now;
         let rests = |at: Option<Timestamp>| at.is_none_or(|at| at > now);
@@ -790,10 +796,11 @@ impl World {
         let runs = self.some_feedback(&client_group);
         let which =
             self.chance.pick(&[FeedbackWhich::Runs(runs), FeedbackWhich::Dead, FeedbackWhich::Pending]);
-        Command::FeedbackRetry(FeedbackRetry { client_group, which: which.expect("one of three") })
+        Command::FeedbackRetry(FeedbackRetry { client_group, which: which.expect("the list of choices is not empty") })
     }
 
-    /// Mostly a group that is in use; that of an idle TaskTracker when that has left.
+    /// Generates a group deletion. The group is usually in use. For the group `idle`, a TaskTracker goes
+    /// offline first.
     fn delete_group(&mut self) -> Vec<Command> {
         let group = NodeGroup::new(self.chance.of(&["trade", "stock", "idle", "idle", "nobody"])).unwrap();
         let idle = self.model.trackers.iter().find(|((of, _), _)| *of == group && of.as_str() == "idle");
@@ -868,7 +875,8 @@ impl World {
         Command::BizLog(BizLog { lines: vec![ExecutionLines { execution, first, lines }] })
     }
 
-    /// What the leader's calendar would bring for some job that needs it; sometimes something else.
+    /// Generates the plans that the leader's calendar would compute for jobs that need one. Some are made
+    /// invalid on purpose.
     fn plan(&mut self) -> Command {
         let needs: Vec<JobId> = self.memory.tables().indexes().needs_plan().collect();
         let jobs = (0..=self.chance.below(3)).filter_map(|_| {
@@ -933,7 +941,7 @@ fn group(chance: &mut Chance) -> NodeGroup {
     NodeGroup::new(chance.of(&["trade", "trade", "trade", "stock"])).unwrap()
 }
 
-/// Each line of one text that the other has not.
+/// Returns the lines that occur in only one of the two texts.
 fn differing_lines(machine: &str, model: &str) -> String {
     let only = |a: &str, b: &str, whose| {
         let lines = a.lines().filter(|line| !b.lines().any(|other| other == *line));
@@ -942,19 +950,19 @@ fn differing_lines(machine: &str, model: &str) -> String {
     only(machine, model, "machine") + &only(model, machine, "model")
 }
 
-/// All rows but the machine's own, which each keeps in its own time.
+/// Returns all rows except the meta row, which each state machine writes at different times.
 fn rows(machine: &Machine) -> Vec<(Key, Row)> {
     let end = Key::end();
     let rows = machine.tables().scan(Bound::Included(&Key::Job(JobId::default())), &end);
     rows.map(|row| row.unwrap()).collect()
 }
 
-/// Jobs, rhythms, runs and TaskTrackers, as text.
+/// Formats the model's jobs, recurrences, runs and TaskTrackers as text.
 fn view_of_model(model: &Model) -> String {
     let mut text = String::new();
     for (id, job) in &model.jobs {
         let (revision, suspended) = (job.revision, job.suspended);
-        writeln!(text, "{id} rev {revision} suspended {suspended} lives {}", job.is_alive()).unwrap();
+        writeln!(text, "{id} rev {revision} suspended {suspended} active {}", job.is_alive()).unwrap();
         if let Some(rhythm) = &job.rhythm {
             let settled = rhythm.settled.as_millis();
             let next = match &rhythm.next {
@@ -998,12 +1006,12 @@ fn view_of_model(model: &Model) -> String {
         }
     }
     for (at, (group, who), session, came) in &model.events {
-        writeln!(text, "event {at} {group}/{who} {session} came {came}").unwrap();
+        writeln!(text, "event {at} {group}/{who} {session} connected {came}").unwrap();
     }
     text + &format!("paused {:?}\n", model.paused) + &model.alarms.view()
 }
 
-/// The same of the machine's rows.
+/// Formats the state machine's rows like [`view_of_model`].
 fn view_of_machine(machine: &Machine) -> String {
     let mut jobs = BTreeMap::<JobId, (String, String, BTreeMap<u64, String>)>::new();
     let mut alive = Vec::new();
@@ -1071,16 +1079,16 @@ fn view_of_machine(machine: &Machine) -> String {
             (Key::NodeEvent(_), Row::NodeEvent(it)) => {
                 let (group, came) = (it.node_group.unwrap(), it.event == NodeEvent::Online);
                 let session = SessionId::from_u64(it.id);
-                writeln!(trackers, "event {} {group}/{} {session} came {came}", it.at, it.identity).unwrap();
+                writeln!(trackers, "event {} {group}/{} {session} connected {came}", it.at, it.identity).unwrap();
             }
             (Key::Paused(group), Row::Paused(_)) => drop(paused.insert(group)),
             _ => {}
         }
     }
     let mut text = String::new();
-    // Of a deleted job rows are left for a while, which nobody sees.
+    // A deleted job leaves rows behind for a while, but they are not visible.
     for (id, (head, rhythm, runs)) in jobs.into_iter().filter(|(_, (head, _, _))| !head.is_empty()) {
-        writeln!(text, "{head} lives {}", alive.contains(&id)).unwrap();
+        writeln!(text, "{head} active {}", alive.contains(&id)).unwrap();
         text += &rhythm;
         runs.iter().for_each(|(number, run)| writeln!(text, "  {number} {run}").unwrap());
     }

@@ -1,4 +1,4 @@
-//! A machine that is opened anew has the indexes that it had.
+//! Tests that a reopened state machine rebuilds the same indexes.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ fn opened_anew_it_knows_what_waits_and_what_is_ready() {
     let base = Arc::new(MemoryBase::default());
     let mut machine = Machine::open(Arc::clone(&base) as _).unwrap();
     let submits = |group: &str, options: &str| {
-        // More than are read, or handed over, together.
+        // More jobs than the rebuild reads or passes on in one batch.
         let jobs: Vec<String> = (0..3_000).map(|n| format!("t{n} {group} {options}")).collect();
         format!("at 1 submit {}", jobs.join(" , "))
     };

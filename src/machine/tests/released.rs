@@ -1,8 +1,9 @@
-//! What a release did with a log, and what every later one must do with the same log before the feature level is raised:
-//! nodes of both run beside each other, and compare digests.
+//! Replays logs that earlier releases recorded. Until the feature level is raised, every later release must
+//! produce the same digests, because nodes of both releases run side by side and compare them.
 //!
-//! `testdata/released_*.log` are logs of `random`, which the release itself recorded: entry after entry its index, its bytes as
-//! they were in the log, and the digest after it. They are never made anew.
+//! `testdata/released_*.log` are logs of the `random` test, recorded by the release itself. Each record has
+//! the entry's index, its encoded bytes, and the digest after applying it. These files must never be
+//! regenerated.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::machine::{LogEntry, Machine, NoBase, codec};
 
 const RELEASED: &[(&str, &[u8])] = &[("format 1", include_bytes!("../testdata/released_1.log"))];
 
-/// A log as this release applies it.
+/// Applies a log with this release and returns it in the recorded format.
 pub(super) fn record(log: &[(u64, LogEntry)]) -> Bytes {
     let mut machine = Machine::open(Arc::new(NoBase)).unwrap();
     let mut out = BytesMut::new();
@@ -37,7 +38,7 @@ fn a_released_log_does_what_it_did_in_its_release() {
             let length = rest.get_u32_le() as usize;
             let bytes = rest.split_to(length);
             let entry = codec::decode_entry(bytes.clone()).unwrap();
-            assert_eq!(codec::encode_entry(&entry), bytes, "{name}: {entry:?} is written as it was");
+            assert_eq!(codec::encode_entry(&entry), bytes, "{name}: {entry:?} must encode to its released bytes");
             machine.apply(index, &entry).unwrap();
             assert_eq!(machine.digest(), rest.get_u64_le(), "{name}: after {index}: {entry:#?}");
         }

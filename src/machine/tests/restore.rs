@@ -1,4 +1,4 @@
-//! Whatever a cluster was in the middle of, a restore leaves tables that break no promise, with nothing of the past to run.
+//! Tests that a restore from any state satisfies all invariants and leaves no overdue work to run.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::story;
 use crate::domain::{Millis, Position, Timestamp};
 use crate::machine::{IdFloor, Inventory, Key, LogEntry, Machine, Missed, Restore, Tally, codec};
 
-/// How long after the last entry it is restored: much has fallen due.
+/// The time between the last entry and the restore, in which many runs become due.
 const LATER: Millis = Millis::from_secs(7);
 
 fn on_disk(machine: &mut Machine) -> Arc<MemoryBase> {
@@ -23,7 +23,7 @@ fn on_disk(machine: &mut Machine) -> Arc<MemoryBase> {
     base
 }
 
-/// Applies a log to a machine of its own, and restores it as after its last entry.
+/// Applies a log to a new state machine, and restores the resulting state.
 fn restored(log: &[(u64, LogEntry)], missed: Missed) -> (Machine, Timestamp) {
     let mut old = Machine::open(Arc::new(MemoryBase::default())).unwrap();
     for (index, entry) in log {
@@ -31,7 +31,7 @@ fn restored(log: &[(u64, LogEntry)], missed: Missed) -> (Machine, Timestamp) {
     }
     let mut machine = Machine::open(on_disk(&mut old)).unwrap();
     let now = machine.now() + LATER;
-    // One story ends in the year 9999, when no ids are left.
+    // One scenario ends in the year 9999, for which no ids are left.
     machine.raise_ids(now.min(SOME_DAY).into()).unwrap();
     let mut work = Restore::new(now, missed);
     while work.go_on(&mut machine).unwrap() {}
@@ -45,8 +45,8 @@ fn check(log: &[(u64, LogEntry)], name: &str) {
         let indexes = machine.tables().indexes();
         assert_eq!(indexes.executing(), 0, "{name}");
         if missed == Missed::Skip {
-            assert_eq!(indexes.ready_groups().count(), 0, "{name}: nothing is ready");
-            assert_eq!(indexes.due(now).count(), 0, "{name}: nothing is due");
+            assert_eq!(indexes.ready_groups().count(), 0, "{name}: no run may be ready");
+            assert_eq!(indexes.due(now).count(), 0, "{name}: no run may be due");
         }
     }
 }
@@ -67,7 +67,7 @@ fn after_a_restore_no_promise_is_broken_and_nothing_of_the_past_runs() {
             check(&log, "random commands");
         }
     }
-    assert!(log.len() > 200, "only {} entries were there", log.len());
+    assert!(log.len() > 200, "the released log has only {} entries", log.len());
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn after(seconds: u64) -> Timestamp {
     SOME_DAY + Millis::from_secs(seconds)
 }
 
-/// The state of a cluster that has applied entry `index` at this time.
+/// Returns the state of a cluster that applied entry `index` at time `at`.
 fn snapshot_at(index: u64, at: Timestamp) -> Machine {
     let mut machine = Machine::open(Arc::new(MemoryBase::default())).unwrap();
     machine.apply(index, &LogEntry { at, commands: Vec::new() }).unwrap();
@@ -128,7 +128,7 @@ fn a_floor_raises_the_ids_of_this_and_later_restores_within_the_signed_range() {
     assert!(snapshot_at(10, after(0)).raise_ids(in_26_years.into()).is_ok());
 }
 
-/// Of all tables but what belongs to the cluster as a whole.
+/// Returns the inventory of all tables except the cluster-wide metadata.
 fn inventory(machine: &Machine) -> Inventory {
     let mut tally = Tally::default();
     for row in machine.tables().scan(Bound::Excluded(&Key::Meta), &Key::end()) {

@@ -1,7 +1,8 @@
-//! The words of a story's script, and the commands that they are.
+//! Parses the script language of scenarios into commands.
 //!
-//! `submit t1 trade every=1000 count=3 norely`: a verb, what it is about, then options in any order. TaskTrackers and
-//! JobClients go by the names that the story gave them; everything else goes by its id.
+//! A command such as `submit t1 trade every=1000 count=3 norely` consists of a keyword, its arguments, and
+//! options in any order. TaskTrackers and JobClients are referred to by the names that the scenario gave
+//! them, and everything else by id.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -32,17 +33,17 @@ use crate::machine::stats::{Histogram, JobTrackerStats, ProcessStats, TrackerSta
 use crate::machine::token::{NewToken, SetToken};
 use crate::machine::{Applied, Command, LogEntry};
 
-/// What the story has named so far.
+/// The names that the scenario has defined so far.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     pub(super) sessions: BTreeMap<String, SessionId>,
     pub(super) clients: BTreeMap<String, ClientId>,
-    /// Of which run an execution is, for a completion that does not say.
+    /// The run of each execution, for completions that do not specify it.
     pub(super) runs: BTreeMap<ExecutionId, RunId>,
 }
 
 impl Names {
-    /// Later lines may use the names that this one gave.
+    /// Records the names that an entry defined, for use in later lines.
     pub(super) fn remember(&mut self, entry: &LogEntry, applied: &Applied) {
         let name = |who: &Identity| who.as_str().to_owned();
         for (command, reply) in entry.commands.iter().zip(&applied.replies) {
@@ -63,10 +64,10 @@ impl Names {
     }
 }
 
-/// `at 1000 submit t1 trade + dispatch w1 4`: one entry.
+/// Parses a line such as `at 1000 submit t1 trade + dispatch w1 4` into one log entry.
 pub(super) fn entry(line: &str, names: &Names, limits: Limits) -> LogEntry {
     let rest = line.strip_prefix("at ").unwrap_or_else(|| panic!("{line:?} does not begin with `at`"));
-    let (at, commands) = rest.split_once(' ').unwrap_or_else(|| panic!("{line:?} says nothing"));
+    let (at, commands) = rest.split_once(' ').unwrap_or_else(|| panic!("{line:?} has no command"));
     let commands = commands.split(" + ").map(|command| Words::new(command, names).command(limits)).collect();
     LogEntry { at: Timestamp::from_millis(parse(at)), commands }
 }
@@ -79,7 +80,7 @@ fn list<T: FromStr<Err: Debug>>(text: &str) -> Vec<T> {
     text.split(',').filter(|one| !one.is_empty()).map(parse).collect()
 }
 
-/// The token of this name; `anybody` and `owner` have none.
+/// Returns the actor for a token name. `anybody` and `owner` are callers without a token.
 fn actor(name: &str) -> Actor {
     let who = match name {
         "anybody" => Who::Anybody,
@@ -89,6 +90,7 @@ fn actor(name: &str) -> Actor {
     Actor { who, from: "10.0.0.9".into() }
 }
 
+/// The whitespace-separated words of one command.
 struct Words<'a> {
     all: Vec<&'a str>,
     names: &'a Names,
@@ -103,7 +105,7 @@ impl<'a> Words<'a> {
         self.all.get(i).unwrap_or_else(|| panic!("{:?} is too short", self.all))
     }
 
-    /// The value of `name=value`.
+    /// Returns the value of the option `name=value`.
     fn option(&self, name: &str) -> Option<&'a str> {
         self.all.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
     }
@@ -124,7 +126,7 @@ impl<'a> Words<'a> {
         self.all.contains(&flag)
     }
 
-    /// A name that the story gave, or an id that nobody has.
+    /// Resolves a TaskTracker's name, or parses a literal session id, such as that of an unknown session.
     fn session(&self, name: &str) -> SessionId {
         self.names.sessions.get(name).copied().unwrap_or_else(|| parse(name))
     }
@@ -140,7 +142,8 @@ impl<'a> Words<'a> {
         RequestKey::Session { client, sequence: parse(sequence), asks: self.asks() }
     }
 
-    /// Of the words, but for the key and the flag that says what a later check refused.
+    /// Hashes the command's words, except for the request key, the caller and the list of jobs that
+    /// validation rejected.
     fn asks(&self) -> Fingerprint {
         let said = |word: &&&str| {
             !["id=", "req=", "once=", "refused=", "by="].iter().any(|key| word.starts_with(key))
@@ -151,7 +154,8 @@ impl<'a> Words<'a> {
         )
     }
 
-    /// `once=abc` makes any act without a key of its own one that is done once, `by=ann` one that somebody wants.
+    /// Parses the command with its wrappers: `once=abc` deduplicates a command that has no request key, and
+    /// `by=ann` audits it.
     fn command(&self, limits: Limits) -> Command {
         let act = self.act(limits);
         let act = match self.option("once") {
@@ -244,7 +248,7 @@ impl<'a> Words<'a> {
             }),
             "token" => Command::SetToken(self.token()),
             "level" => Command::RaiseLevel(RaiseLevel { to: parse(self.get(1)) }),
-            verb => panic!("{verb:?} is no verb"),
+            verb => panic!("unknown script command {verb:?}"),
         }
     }
 
@@ -253,7 +257,7 @@ impl<'a> Words<'a> {
         OnJob { request: self.request(), job: self.job(), expected_revision, reason: self.reason() }
     }
 
-    /// A node group can be resumed, too.
+    /// Whether the argument of `resume` is a job rather than a node group.
     fn is_about_a_job(&self) -> bool {
         self.get(1).contains('/') || self.get(1).parse::<JobId>().is_ok()
     }
@@ -273,7 +277,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// `unheard shop 2.0/0 attempt=1 error=boom`: a handler failed.
+    /// Parses a failure of a feedback handler: `unheard shop 2.0/0 attempt=1 error=boom`.
     fn unheard(&self) -> FeedbackFailed {
         let error = self.option("error").unwrap_or_default();
         let error = error.split_once('*').map_or(error.into(), |(text, times)| text.repeat(parse(times)));
@@ -291,7 +295,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// `submit t1 trade at=5000 , t2 trade`: jobs between commas.
+    /// Parses comma-separated jobs: `submit t1 trade at=5000 , t2 trade`.
     fn jobs(&self) -> Vec<Arc<JobSpec>> {
         let jobs = self.all[1..].split(|word| *word == ",");
         jobs.map(|all| Arc::new(Words { all: all.to_vec(), names: self.names }.spec())).collect()
@@ -344,7 +348,8 @@ impl<'a> Words<'a> {
         Schedule::RealTime
     }
 
-    /// `update 1.0 rev=1 priority=5 at=9000`: the options of a submit, and `-` clears what can be cleared.
+    /// Parses `update 1.0 rev=1 priority=5 at=9000`. The options are those of a submit, and the value `-`
+    /// clears an optional field.
     fn update(&self, request: RequestKey) -> Update {
         let span = |name| self.option(name).map(|text| (text != "-").then(|| Millis::new(parse(text))));
         let schedule = match () {
@@ -394,12 +399,13 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// A submit's options, of a job whose names do not matter.
+    /// Parses the options of a submit into a specification with placeholder names.
     fn spec_words(&self) -> JobSpec {
         Words { all: [&["any", "any"], self.all.as_slice()].concat(), names: self.names }.spec()
     }
 
-    /// `pause trade ann disk`, `drain w1 trade ann disk leave`, `slots w1 trade 4`.
+    /// Parses `pause trade ann disk`, `drain w1 trade ann disk leave`, `slots w1 trade 4` and the commands
+    /// that undo them.
     fn held(&self) -> Command {
         let group = |i| NodeGroup::new(self.get(i)).unwrap();
         let identity = || Identity::new(self.get(1)).unwrap();
@@ -438,12 +444,12 @@ impl<'a> Words<'a> {
             "silent" => OfflineReason::Silent,
             "left" => OfflineReason::Left,
             "replaced" => OfflineReason::Replaced,
-            reason => panic!("{reason:?} is no reason to be offline"),
+            reason => panic!("unknown offline reason {reason:?}"),
         };
         TrackerOffline { session: self.session(self.get(1)), reason }
     }
 
-    /// `complete 4.0 success , 5.0 later after=100`: results between commas.
+    /// Parses comma-separated results: `complete 4.0 success , 5.0 later after=100`.
     fn complete(&self) -> Complete {
         let results = self.all[1..].split(|word| *word == ",");
         let one = |all: &[&'a str]| Words { all: all.to_vec(), names: self.names }.completion();
@@ -458,7 +464,7 @@ impl<'a> Words<'a> {
             "failed" => Action::ExecuteFailed,
             "later" => Action::ExecuteLater,
             "exception" => Action::ExecuteException,
-            action => panic!("{action:?} is no action"),
+            action => panic!("unknown action {action:?}"),
         };
         let result = Bytes::copy_from_slice(self.option("result").unwrap_or_default().as_bytes());
         let error = self.option("error").unwrap_or_default().to_owned();
@@ -471,12 +477,12 @@ impl<'a> Words<'a> {
             Some(&"timed-out") => ReclaimReason::TimedOut,
             Some(&"silent") => ReclaimReason::TrackerSilent,
             Some(&"unknown") | None => ReclaimReason::Unknown,
-            Some(reason) => panic!("{reason:?} is no reason to reclaim"),
+            Some(reason) => panic!("unknown reclaim reason {reason:?}"),
         };
         Reclaim { executions: list(self.get(1)), reason }
     }
 
-    /// `2000..4000*3`.
+    /// Parses a skipped range such as `2000..4000*3` (first, last and count).
     fn range(&self, name: &str) -> Option<SkippedRange> {
         let (range, count) = self.option(name)?.split_once('*').unwrap();
         let (first, last) = range.split_once("..").unwrap();
@@ -484,8 +490,8 @@ impl<'a> Words<'a> {
         Some(SkippedRange { first: time(first), last: time(last), count: parse(count) })
     }
 
-    /// `plan 1.0 rev=1 after=1000 skip=2000..4000*3 instants=5000,6000 ended`; after a resume at 9000 also
-    /// `resumed=9000 suspended=7000..9000*3`.
+    /// Parses `plan 1.0 rev=1 after=1000 skip=2000..4000*3 instants=5000,6000 ended`. After a resume at 9000,
+    /// a plan also has `resumed=9000 suspended=7000..9000*3`.
     fn plan(&self) -> JobPlan {
         let instants = list(self.option("instants").unwrap_or_default());
         JobPlan {
@@ -500,7 +506,8 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// `log 4.0 from=0 one two x*70000`: a word a line, or a long one.
+    /// Parses `log 4.0 from=0 one two x*70000`. Each word is one log line, and `text*N` repeats the text N
+    /// times.
     fn lines(&self) -> ExecutionLines {
         let texts = self.all[2..].iter().filter(|word| !word.contains('='));
         let line = |text: &&str| BizLogLine {
@@ -515,13 +522,13 @@ impl<'a> Words<'a> {
         ExecutionLines { execution, first, lines: texts.map(line).collect() }
     }
 
-    /// `raise backlog_age trade value=7`.
+    /// Parses an alarm change such as `raise backlog_age trade value=7`.
     fn alarm(&self, to: AlarmState) -> Command {
         let (rule, subject) = (parse(self.get(1)), parse(self.get(2)));
         Command::SetAlarms(SetAlarms { changes: vec![AlarmChange { rule, subject, to }] })
     }
 
-    /// `token k2 shop` makes one, `token k2` revokes it.
+    /// Parses `token k2 shop`, which creates a token, or `token k2`, which revokes it.
     fn token(&self) -> SetToken {
         let id = TokenId::new(self.get(1)).unwrap();
         let Some(name) = self.all.get(2).filter(|word| !word.contains('=')) else {
@@ -537,7 +544,7 @@ impl<'a> Words<'a> {
         AlarmReading { severity: AlarmSeverity::Critical, value, threshold: 1, text: String::new() }
     }
 
-    /// `told backlog_age trade 3.0 ops raised`.
+    /// Parses an alarm notification such as `told backlog_age trade 3.0 ops raised`.
     fn told(&self) -> AlarmTold {
         let (rule, subject) = (parse::<AlarmRule>(self.get(1)), parse::<AlarmSubject>(self.get(2)));
         let target = parse::<AlarmTarget>(self.get(4));
@@ -545,7 +552,8 @@ impl<'a> Words<'a> {
         AlarmTold { rule, subject, id: parse(self.get(3)), target, news }
     }
 
-    /// `silence backlog_age trade until=5000`; `*` for the whole rule, no time ends it.
+    /// Parses `silence backlog_age trade until=5000`. The subject `*` covers the whole rule, and omitting
+    /// `until` ends the silence.
     fn silence(&self) -> SilenceAlarm {
         let subject = Some(self.get(2)).filter(|subject| *subject != "*").map(parse);
         let by = Identity::new("somebody").unwrap();
@@ -582,7 +590,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// `stats trade ready=3 oldest=500 wait=10,20 run=7 late=10`: what a leader gathered of a node group.
+    /// Parses the leader's sample of a node group: `stats trade ready=3 oldest=500 wait=10,20 run=7 late=10`.
     fn group_sample(&self) -> GroupSample {
         let count = |name| self.number(name).unwrap_or_default();
         let spans = |name| {
@@ -603,7 +611,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// `sample w1 trade 60000 success=3 running=1`: what a TaskTracker tells of a minute.
+    /// Parses a TaskTracker's sample of one minute: `sample w1 trade 60000 success=3 running=1`.
     fn tracker_sample(&self) -> TrackerSample {
         let count = |name| self.number(name).unwrap_or_default();
         let stats = TrackerStats {

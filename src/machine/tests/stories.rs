@@ -1,4 +1,5 @@
-//! The stories, a file a topic. `UPDATE_EXPECT=1 cargo test` rewrites the transcripts; read the difference.
+//! The list of scenarios, one file per topic. `UPDATE_EXPECT=1 cargo test` rewrites the transcripts; review
+//! the diff afterwards.
 
 use expect_test::expect_file;
 
@@ -6,7 +7,7 @@ use super::story::play;
 
 macro_rules! stories {
     ($($name:ident)*) => {
-        /// All of them, for tests that want many logs.
+        /// The name and script of every scenario, for tests that need many logs.
         pub(super) const SCRIPTS: &[(&str, &str)] =
             &[$((stringify!($name), include_str!(concat!("../testdata/", stringify!($name), ".story")))),*];
 

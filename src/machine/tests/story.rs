@@ -1,7 +1,8 @@
-//! Plays a story: a script with its transcript, one entry a line.
+//! Runs a scenario: a file in which each line is a log entry, followed by its expected transcript.
 //!
-//! After every step nothing may be broken, and the entry must read back from its bytes. At the end the same log, played
-//! to a machine that writes each entry's layer to disk and is opened anew after each, must give the same bytes.
+//! After every step, the invariants must hold and the entry must survive an encoding round trip. At the end,
+//! the log is replayed on a state machine that is flushed and reopened after each entry, and must produce the
+//! same digest.
 
 use std::sync::Arc;
 
@@ -13,9 +14,9 @@ use super::transcript;
 use crate::machine::command::LogEntry;
 use crate::machine::{Applied, Machine, NoBase, codec};
 
-/// Where the transcript begins.
+/// Separates a script line from its transcript.
 const ARROW: &str = " -> ";
-/// What begins a line that `show` printed.
+/// The prefix of a line that `show` printed.
 const SHOWN: &str = "    | ";
 
 struct Story {
@@ -25,14 +26,14 @@ struct Story {
     transcript: String,
 }
 
-/// Plays the script of a file and compares, or with `UPDATE_EXPECT=1` rewrites, its transcript.
+/// Runs a scenario and compares its transcript with the file. `UPDATE_EXPECT=1` rewrites the file instead.
 pub(super) fn play(file: &ExpectFile, script: &str) {
     let story = told(script);
     story.play_again_from_disk();
     file.assert_eq(&story.transcript);
 }
 
-/// The entries of a script.
+/// Returns the log entries of a script.
 pub(super) fn log_of(script: &str) -> Vec<(u64, LogEntry)> {
     told(script).log
 }
@@ -86,16 +87,16 @@ impl Story {
                 base.write(&layer);
                 let meta = *machine.tables().meta();
                 machine = Machine::open(Arc::clone(&base) as _).unwrap();
-                assert_eq!(*machine.tables().meta(), meta, "what was written is what was opened");
+                assert_eq!(*machine.tables().meta(), meta, "the reopened meta row must equal the one that was written");
             }
         }
         let broken: Vec<String> = machine.check().unwrap().iter().map(ToString::to_string).collect();
         assert!(broken.is_empty(), "opened from disk: {broken:#?}");
-        assert_eq!(machine.digest(), self.machine.digest(), "layers and disk change nothing");
+        assert_eq!(machine.digest(), self.machine.digest(), "flushing and reopening must not change the digest");
     }
 }
 
-/// `repeat 1 100 at 1000 submit t{n} trade`.
+/// Parses a line such as `repeat 1 100 at 1000 submit t{n} trade`.
 fn repeated(script: &str) -> Option<(u64, u64, &str)> {
     let (from, rest) = script.strip_prefix("repeat ")?.split_once(' ')?;
     let (to, script) = rest.split_once(' ')?;

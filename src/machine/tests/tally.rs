@@ -1,4 +1,4 @@
-//! What a group's counters must be, found by looking at all runs that there are and were.
+//! Derives the expected counters of each group from the model's current and purged runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -10,7 +10,7 @@ use crate::machine::{Key, Machine};
 
 type Tally = BTreeMap<&'static str, u64>;
 
-/// The machine's counters by group.
+/// Returns the state machine's counters by group.
 pub(super) fn of_machine(machine: &Machine) -> BTreeMap<NodeGroup, Tally> {
     let (from, to) = (Key::first_group(), Key::first_client());
     let rows = machine.tables().scan(Bound::Included(&from), &to);
@@ -25,7 +25,7 @@ pub(super) fn of_machine(machine: &Machine) -> BTreeMap<NodeGroup, Tally> {
                 ("cancelled", row.cancelled),
                 ("skipped", row.skipped),
                 ("retried", row.retried),
-                ("fixed", row.reclaimed),
+                ("reclaimed", row.reclaimed),
                 ("stale", row.stale),
                 ("EXECUTE_SUCCESS", row.exe_success),
                 ("EXECUTE_FAILED", row.exe_failed),
@@ -34,12 +34,12 @@ pub(super) fn of_machine(machine: &Machine) -> BTreeMap<NodeGroup, Tally> {
             ];
             (group, nonzero(tally.into_iter()))
         }
-        other => panic!("{other:?} is among the groups"),
+        other => panic!("expected a group row, found {other:?}"),
     };
     rows.map(|row| tally(row.unwrap())).collect()
 }
 
-/// The same from the model's runs, those that are left and those that were forgotten.
+/// Derives the same counters from the model's retained and purged runs.
 pub(super) fn of_model(model: &Model) -> BTreeMap<NodeGroup, Tally> {
     let mut tallies = BTreeMap::<NodeGroup, Tally>::new();
     for (group, counts) in &model.counts {
@@ -59,7 +59,7 @@ pub(super) fn of_model(model: &Model) -> BTreeMap<NodeGroup, Tally> {
 fn add(tally: &mut Tally, run: &Run) {
     *tally.entry("pushed").or_default() += u64::from(run.executions);
     *tally.entry("retried").or_default() += u64::from(run.retries);
-    *tally.entry("fixed").or_default() += u64::from(run.reclaims);
+    *tally.entry("reclaimed").or_default() += u64::from(run.reclaims);
     let State::Ended(fate, _) = run.state else { return };
     let (what, count) = match fate {
         Fate::Succeeded => ("succeeded", 1),
@@ -75,7 +75,7 @@ fn nonzero(tally: impl Iterator<Item = (&'static str, u64)>) -> Tally {
     tally.filter(|(_, count)| *count > 0).collect()
 }
 
-/// The rows of the series.
+/// Returns the keys of the state machine's time series.
 pub(super) fn series_of(machine: &Machine) -> BTreeSet<(Timestamp, u8, String, String)> {
     let [first, ..] = Key::first_stats(Timestamp::ZERO);
     let [.., last] = Key::first_stats(Timestamp::MAX);
@@ -84,7 +84,7 @@ pub(super) fn series_of(machine: &Machine) -> BTreeSet<(Timestamp, u8, String, S
         Key::GroupStats(minute, group) => (minute, 0, group.to_string(), String::new()),
         Key::TrackerStats(minute, group, who) => (minute, 1, group.to_string(), who.to_string()),
         Key::JobTrackerStats(minute, name) => (minute, 2, String::new(), name.to_string()),
-        other => panic!("{other:?} is among the series"),
+        other => panic!("expected a time series key, found {other:?}"),
     };
     rows.map(|row| named(row.unwrap().0)).collect()
 }

@@ -1,4 +1,4 @@
-//! How replies, effects and rows read in a story.
+//! Formats replies, effects and rows for scenario transcripts.
 
 use std::ops::Bound;
 
@@ -16,7 +16,7 @@ use crate::machine::row::{
 use crate::machine::series::{Of, Query, Reading};
 use crate::machine::{Applied, Depth, Effect, JobList, Key, Machine, Queue, Tables};
 
-/// Replies and effects of one entry that a transcript shows.
+/// The maximum number of replies and effects that a transcript shows per entry.
 const SHOWN_MAX: usize = 24;
 
 pub(super) fn applied(machine: &Machine, applied: &Applied) -> String {
@@ -164,7 +164,7 @@ fn fate(fate: Fate) -> String {
     }
 }
 
-/// What `show ...` prints, a row a line.
+/// Returns the output of a `show ...` line, one row per line.
 pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
     let tables = machine.tables();
     match words {
@@ -239,7 +239,7 @@ pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
                 "groups" => Of::NodeGroup,
                 "trackers" => Of::TaskTracker,
                 "jobtrackers" => Of::JobTracker,
-                other => panic!("{other:?} is no sort of series"),
+                other => panic!("unknown series type {other:?}"),
             };
             let (from, to) = (Timestamp::from_millis(from), Timestamp::from_millis(to + 1));
             let mut query = Query::new(sort, from, to, Millis::new(step.parse().unwrap())).unwrap();
@@ -268,11 +268,11 @@ pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
             };
             depths.iter().map(line).collect()
         }
-        words => panic!("{words:?} cannot be shown"),
+        words => panic!("unknown `show` arguments {words:?}"),
     }
 }
 
-/// The runs of a queue, read in pages of one run.
+/// Lists the runs of a queue, reading one run per page.
 fn queue(tables: &Tables, queue: Queue) -> Vec<String> {
     let (mut list, mut runs) = (JobList { queue, limit: 1, ..JobList::default() }, Vec::new());
     loop {
@@ -285,7 +285,7 @@ fn queue(tables: &Tables, queue: Queue) -> Vec<String> {
     }
 }
 
-/// The series, a row a line.
+/// Formats the time series, one row per line.
 fn stats(tables: &Tables) -> Vec<String> {
     let [first, ..] = Key::first_stats(Timestamp::ZERO);
     let [.., last] = Key::first_stats(Timestamp::MAX);
@@ -347,7 +347,7 @@ fn rows(tables: &Tables, from: &Key, to: &Key) -> Vec<(Key, Row)> {
     tables.scan(Bound::Included(from), to).map(|row| row.unwrap()).collect()
 }
 
-/// How many rows each table has.
+/// Counts the rows of each table.
 fn tags(tables: &Tables) -> Vec<String> {
     let mut names = std::collections::BTreeMap::<String, usize>::new();
     for (key, _) in rows(tables, &Key::Job(JobId(Position::MIN)), &Key::end()) {
@@ -507,7 +507,7 @@ fn tracker((key, row): &(Key, Row)) -> String {
     )
 }
 
-/// The counters of a group of JobClients, and what waits or is dead.
+/// Formats the counters, pending items and dead letters of a group of JobClients.
 fn show_feedback(tables: &Tables, group: &NodeGroup) -> Vec<String> {
     let mut lines: Vec<String> = match tables.get(&Key::FeedbackGroup(group.clone())) {
         Ok(Some(Row::FeedbackGroup(row))) => vec![format!("{row:?}")],

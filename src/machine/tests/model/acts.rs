@@ -1,4 +1,4 @@
-//! What operators do to a job or a run, told again.
+//! Models the operations on a job or a run: suspend, resume, trigger, delete, terminate and retry.
 
 use super::{Job, Model, Next, State};
 use crate::domain::{JobId, RunId, Timestamp};
@@ -12,13 +12,13 @@ impl Model {
         let Some(id) = self.find_job(&act.job) else { return Reply::Acted(ActAnswer::NotFound) };
         let revision = self.jobs[&id].revision;
         if ![0, revision].contains(&act.expected_revision) {
-            self.rare("another revision");
+            self.rare("revision mismatch");
             return Reply::Refused(Refusal::RevisionDiffers { job: id, revision });
         }
         does(self, id)
     }
 
-    /// Why a job can neither be suspended nor resumed.
+    /// Returns the reply if the job can be neither suspended nor resumed.
     fn is_beyond(&self, id: JobId) -> Option<Reply> {
         let job = &self.jobs[&id];
         if !job.alive {
@@ -36,7 +36,7 @@ impl Model {
         if let Some(beyond) = self.is_beyond(id) {
             return beyond;
         }
-        let job = self.jobs.get_mut(&id).expect("looked up just now");
+        let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         if std::mem::replace(&mut job.suspended, true) {
             return Reply::Acted(ActAnswer::AlreadySuspended(id));
         }
@@ -50,7 +50,7 @@ impl Model {
         self.id();
         for number in self.jobs[&id].live_numbers() {
             let run = RunId { job: id, number };
-            let live = self.run_mut(run).expect("it lives");
+            let live = self.run_mut(run).expect("the run is active");
             live.despite = false;
             if live.execution().is_none() {
                 self.hold(run);
@@ -61,10 +61,10 @@ impl Model {
         Reply::Acted(if alive { ActAnswer::Suspended(id) } else { ActAnswer::Ended(id) })
     }
 
-    /// What becomes of a run that would be ready or wait if its job were not suspended.
+    /// Suspends a ready or waiting run. The run of a periodic job ends instead.
     pub(super) fn hold(&mut self, id: RunId) {
         let periodic = self.jobs[&id.job].rhythm.is_some();
-        let run = self.run_mut(id).expect("it lives");
+        let run = self.run_mut(id).expect("the run is active");
         if periodic {
             let skipped = Fate::Skipped { reason: SkipReason::Suspended, last: run.due, count: 1 };
             let fate = if run.executions == 0 { skipped } else { Fate::Failed };
@@ -74,7 +74,7 @@ impl Model {
             State::Waiting(until) => State::Suspended(Some(until)),
             _ => State::Suspended(None),
         };
-        self.rare("held");
+        self.rare("run suspended");
     }
 
     pub(super) fn is_held(&self, id: RunId) -> bool {
@@ -86,14 +86,14 @@ impl Model {
             return beyond;
         }
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("looked up just now");
+        let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         if !std::mem::replace(&mut job.suspended, false) {
             return Reply::Acted(ActAnswer::NotSuspended(id));
         }
         self.id();
         for number in self.jobs[&id].live_numbers() {
             let run = RunId { job: id, number };
-            let live = self.run_mut(run).expect("it lives");
+            let live = self.run_mut(run).expect("the run is active");
             match live.state {
                 State::Suspended(None) => live.state = State::Ready,
                 State::Suspended(Some(until)) => live.state = State::Waiting(until),
@@ -103,7 +103,7 @@ impl Model {
                 self.ripen(run);
             }
         }
-        let job = self.jobs.get_mut(&id).expect("looked up just now");
+        let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         if let Some(rhythm) = &mut job.rhythm {
             match &rhythm.next {
                 Next::Planned { ended: false, .. } => rhythm.resumed = Some(now),
@@ -119,7 +119,7 @@ impl Model {
         Reply::Acted(if alive { ActAnswer::Resumed(id) } else { ActAnswer::Ended(id) })
     }
 
-    /// Takes the next instant of a grid if it is not after `until`.
+    /// Takes the next occurrence of a repeat job, unless it is later than `until`.
     pub(super) fn grid_until(&mut self, id: JobId, until: Timestamp) -> Option<Timestamp> {
         let rhythm = self.jobs.get_mut(&id)?.rhythm.as_mut()?;
         let is_grid = matches!(rhythm.next, Next::Grid { .. });
@@ -129,14 +129,14 @@ impl Model {
 
     pub(super) fn trigger(&mut self, id: JobId) -> Reply {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("looked up just now");
+        let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         let has_one = match &job.rhythm {
             Some(rhythm) => rhythm.next == Next::Stopped { restart: true },
             None => true,
         };
         if let Some(number) = job.live_numbers().first().copied().filter(|_| has_one) {
             let run = RunId { job: id, number };
-            let live = job.runs.get_mut(&number).expect("it lives");
+            let live = job.runs.get_mut(&number).expect("the run is active");
             match live.state {
                 State::Ready => return Reply::Acted(ActAnswer::AlreadyReady(run)),
                 State::Executing(..) => return Reply::Acted(ActAnswer::AlreadyRunning(run)),
@@ -168,7 +168,7 @@ impl Model {
         if let Some((number, _)) = job.runs.iter().find(|(_, run)| run.execution().is_some()) {
             return Reply::Acted(ActAnswer::StillExecuting(RunId { job: id, number: *number }));
         }
-        // What waited was cancelled first.
+        // Waiting runs are cancelled first.
         for number in self.jobs[&id].live_numbers() {
             let (run, now) = (RunId { job: id, number }, self.now);
             if let Some(live) = self.run_mut(run) {
@@ -176,7 +176,7 @@ impl Model {
             }
             self.tell(run);
         }
-        let job = self.jobs.remove(&id).expect("looked up just now");
+        let job = self.jobs.remove(&id).expect("the job was looked up above");
         for run in job.runs.into_values() {
             *self.leftover.entry(run.group.clone()).or_default() += 1;
             let group = run.group.clone();
@@ -200,7 +200,7 @@ impl Model {
         }
         let run = RunId { job: id, number: job.next_number };
         self.keys.insert(key, id);
-        self.jobs.get_mut(&id).expect("it is known").alive = true;
+        self.jobs.get_mut(&id).expect("the job exists").alive = true;
         self.make(id, self.now, true);
         Ok(run)
     }
@@ -250,7 +250,7 @@ impl Model {
         match made {
             Ok(new) => {
                 self.id();
-                self.rare("retried by hand");
+                self.rare("retried manually");
                 Reply::Retried(new)
             }
             Err(refusal) => Reply::Refused(refusal),

@@ -1,4 +1,4 @@
-//! Runs are dispatched, executed, completed, given back and taken back, told again.
+//! Models executions: dispatching, completing, returning and reclaiming them.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ impl Model {
         else {
             return Reply::Refused(Refusal::UnknownSession(session));
         };
-        let tracker = self.trackers.values().find(online).expect("found just now");
+        let tracker = self.trackers.values().find(online).expect("the same lookup succeeded above");
         if tracker.drained.is_some() {
             self.rare("dispatch to a drained TaskTracker");
             return Reply::Refused(Refusal::Draining(session));
@@ -91,7 +91,7 @@ impl Model {
         let Some(id) = self.find(result.execution) else {
             let Some(run) = self.run(result.run) else { return CompleteAnswer::Stale };
             if run.recorded.contains(&(result.execution, action)) {
-                self.rare("completed again");
+                self.rare("duplicate completion");
                 return CompleteAnswer::Accepted;
             }
             let group = self.jobs[&result.run.job].spec.node_group.clone();
@@ -100,9 +100,9 @@ impl Model {
             self.id();
             return CompleteAnswer::Stale;
         };
-        let group = self.run(id).expect("found just now").group.clone();
+        let group = self.run(id).expect("the same lookup succeeded above").group.clone();
         *self.counts(&group).executed.entry(action.as_str()).or_default() += 1;
-        let run = self.run_mut(id).expect("found just now");
+        let run = self.run_mut(id).expect("the same lookup succeeded above");
         run.recorded.insert((result.execution, action));
         match action {
             Action::ExecuteSuccess => self.end(id, Fate::Succeeded),
@@ -136,7 +136,7 @@ impl Model {
             self.rare("next cycle before retry");
             return self.end(id, Fate::Failed);
         }
-        let run = self.run_mut(id).expect("its job was just looked at");
+        let run = self.run_mut(id).expect("the run exists");
         (run.retries, run.state) = (run.retries + 1, State::Waiting(until));
         if held {
             self.hold(id);
@@ -147,11 +147,11 @@ impl Model {
 
     pub(super) fn give_back(&mut self, execution: ExecutionId, began: bool) {
         let Some(id) = self.find(execution) else { return };
-        let run = self.run_mut(id).expect("found just now");
+        let run = self.run_mut(id).expect("the same lookup succeeded above");
         run.executions -= u32::from(!began);
         let group = run.group.clone();
         self.counts(&group).returned += u64::from(!began);
-        let run = self.run_mut(id).expect("found just now");
+        let run = self.run_mut(id).expect("the same lookup succeeded above");
         match given_up(run) {
             Some(fate) => self.end(id, fate),
             None => self.ready_or_held(id),
@@ -162,7 +162,7 @@ impl Model {
     pub(super) fn reclaim(&mut self, execution: ExecutionId, reason: ReclaimReason) {
         let Some(id) = self.find(execution) else { return };
         let limit = self.limits.reclaims_max;
-        let run = self.run_mut(id).expect("found just now");
+        let run = self.run_mut(id).expect("the same lookup succeeded above");
         run.reclaims += 1;
         let worn_out = run.reclaims > limit;
         let dead = reason == ReclaimReason::TimedOut || worn_out;
@@ -174,7 +174,7 @@ impl Model {
     }
 
     fn ready_or_held(&mut self, id: RunId) {
-        self.run_mut(id).expect("it lives").state = State::Ready;
+        self.run_mut(id).expect("the run is active").state = State::Ready;
         if self.is_held(id) {
             self.hold(id);
         }

@@ -1,4 +1,4 @@
-//! How a run ended is told to whoever wants to hear it, told again.
+//! Models the feedback that JobClients receive about finished runs.
 
 use super::{Model, State, Telling};
 use crate::domain::{Millis, NodeGroup, RunId};
@@ -7,7 +7,7 @@ use crate::machine::reply::Reply;
 use crate::machine::row::Fate;
 
 impl Model {
-    /// A run has ended: whoever wants to hear of it shall.
+    /// Creates the feedback of a finished run, if its job requests feedback.
     pub(super) fn tell(&mut self, id: RunId) {
         let (max, Some(run)) = (self.limits.feedback_max, self.run(id)) else { return };
         let (State::Ended(fate, ended), Some(group)) = (&run.state, run.spec.feedback_group()) else {
@@ -20,7 +20,7 @@ impl Model {
             Fate::Succeeded | Fate::Failed | Fate::Dead => false,
         };
         if never_ran {
-            return self.rare("no feedback of what never ran");
+            return self.rare("no feedback for an unexecuted run");
         }
         let feedback = self.feedback.entry(group).or_default();
         feedback.made += 1;
@@ -37,7 +37,7 @@ impl Model {
         let dead = feedback.dead();
         let Some(it) = feedback.told.get_mut(&failure.run) else { return };
         if it.next_try.is_none() || it.tries + 1 != failure.attempt {
-            return self.rare("failed feedback again");
+            return self.rare("duplicate feedback failure");
         }
         it.tries += 1;
         if it.tries < limits.feedback_tries_max {
@@ -77,7 +77,7 @@ impl Model {
                 moved += 1;
             }
         }
-        *self.rare.entry("feedback told again by hand").or_default() += u64::from(moved);
+        *self.rare.entry("feedback retried manually").or_default() += u64::from(moved);
         Reply::FeedbackMoved(moved)
     }
 }

@@ -1,4 +1,4 @@
-//! What operators hold back: drained TaskTrackers and numbers of slots, told again.
+//! Models draining TaskTrackers and overriding their concurrency.
 
 use super::{Model, Tracker};
 use crate::domain::{Identity, NodeGroup};

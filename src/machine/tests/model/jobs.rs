@@ -1,4 +1,4 @@
-//! Jobs come, are replaced, start, end, and are cancelled, told again.
+//! Models submitting, replacing, starting, ending and cancelling jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,7 +48,7 @@ impl Model {
 
     fn replace(&mut self, id: JobId, spec: &Arc<JobSpec>) -> SubmitAnswer {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("it holds its key");
+        let job = self.jobs.get_mut(&id).expect("the holder of a task key exists");
         job.rhythm = None;
         let mut ended = Vec::new();
         for (number, run) in job.runs.iter_mut().filter(|(_, run)| run.is_live()) {
@@ -63,7 +63,7 @@ impl Model {
             }
         }
         ended.into_iter().for_each(|run| self.tell(run));
-        let job = self.jobs.get_mut(&id).expect("it holds its key");
+        let job = self.jobs.get_mut(&id).expect("the holder of a task key exists");
         (job.spec, job.revision) = (Arc::clone(spec), job.revision + 1);
         job.planned_by = job.revision;
         let revision = job.revision;
@@ -75,7 +75,7 @@ impl Model {
             self.start(id);
         }
         if self.is_extended() {
-            // The line in the job log.
+            // The line in the job log consumes an id.
             self.id();
         }
         SubmitAnswer::Replaced(id, revision)
@@ -84,7 +84,7 @@ impl Model {
     /// Starts the schedule of the newest revision.
     fn start(&mut self, id: JobId) {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("it is about to start");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         let next = match &job.spec.schedule {
             Schedule::RealTime => return self.make(id, now, false),
             Schedule::TriggerTime(at) => {
@@ -100,10 +100,10 @@ impl Model {
         job.rhythm = Some(Rhythm::new(now, next));
     }
 
-    /// Makes a run of the newest revision.
+    /// Creates a run of the newest revision.
     pub(super) fn make(&mut self, id: JobId, due: Timestamp, by_hand: bool) {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("its job is known");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         let held = job.suspended && !by_hand;
         let state = match due <= now {
             true if held => State::Suspended(None),
@@ -152,7 +152,8 @@ impl Model {
         self.end_job_if_done(run.job);
     }
 
-    /// With its last run and its last instant a job ends, or its waiting one-shot revision starts.
+    /// If the job has no active run and no further occurrence, ends it or starts its pending one-shot
+    /// revision.
     pub(super) fn end_job_if_done(&mut self, id: JobId) {
         let now = self.now;
         let Some(job) = self.jobs.get_mut(&id) else { return };
@@ -188,15 +189,15 @@ impl Model {
         if !self.jobs[&id].alive {
             return CancelAnswer::AlreadyFinished(id, self.jobs[&id].ended_as());
         }
-        // The line in the job log.
+        // The line in the job log consumes an id.
         self.id();
-        let job = self.jobs.get_mut(&id).expect("looked up just now");
+        let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         if let Some(rhythm) = &mut job.rhythm {
             rhythm.next = Next::Stopped { restart: false };
         }
         let (mut touched, mut ended) = (false, Vec::new());
         for number in job.live_numbers() {
-            let run = job.runs.get_mut(&number).expect("it lives");
+            let run = job.runs.get_mut(&number).expect("the run is active");
             touched |= run.executions > 0;
             match run.execution() {
                 Some(_) => run.stop = Some(Stop::Cancel),

@@ -1,4 +1,4 @@
-//! A request that comes again gets its first answer, told again.
+//! Models idempotency: a retried request gets the response to its first attempt.
 
 use super::{Model, minute};
 use crate::machine::command::{Fingerprint, RequestKey};
@@ -32,7 +32,7 @@ impl Model {
                 }
                 let answer = run(self);
                 let now = self.now;
-                let known = self.clients.get_mut(client).expect("it was there");
+                let known = self.clients.get_mut(client).expect("the client session was looked up above");
                 known.answers.insert(*sequence, (*asks, answer.clone()));
                 (known.high, known.used) = (known.high.max(*sequence), minute(now));
                 let high = known.high;
@@ -47,7 +47,7 @@ impl Model {
             self.rare("another request under the same key");
             return Reply::Refused(Refusal::RequestMismatch);
         }
-        self.rare("request again");
+        self.rare("duplicate request");
         Reply::Again(Box::new(first))
     }
 }

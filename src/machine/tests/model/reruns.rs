@@ -14,7 +14,7 @@ pub(in crate::machine::tests) struct Rerun {
     pub(in crate::machine::tests) planned: Option<Timestamp>,
     pub(in crate::machine::tests) retried_by: Option<u64>,
     pub(in crate::machine::tests) dismissed: bool,
-    /// The limits of finished runs do not apply.
+    /// Whether the run is exempt from the limits for finished runs.
     pub(super) is_protected: bool,
     resolves: Option<u64>,
     is_withdrawn: bool,
@@ -37,7 +37,7 @@ impl Model {
         self.is_extended() && is_scheduled && old == *spec
     }
 
-    /// Why a bulk retry skips the run.
+    /// Returns the reason why a bulk retry skips the run, if there is one.
     fn resolved(&self, id: RunId) -> Option<Refusal> {
         let rerun = &self.run(id).filter(|run| !run.is_live())?.rerun;
         let next = self.run(RunId { number: id.number + 1, ..id });
@@ -55,14 +55,14 @@ impl Model {
         Reply::Refused(refusal)
     }
 
-    /// A manual run that repeats `id`, with its planned time if it is a retry.
+    /// Creates a manual run that repeats `id`. A retry passes the original's scheduled time.
     pub(super) fn rerun(&mut self, id: RunId, planned: Option<Timestamp>) -> Result<RunId, Refusal> {
         let resolves = self.resolved(id).is_none().then_some(id.number);
         let job = &self.jobs[&id.job];
         let is_queued = planned.is_some() && job.spec.rely_on_previous_cycle && job.live() > 0;
         let new = self.by_hand(id.job)?;
-        self.run_mut(id).expect("it has ended").rerun.retried_by = Some(new.number);
-        let run = self.run_mut(new).expect("it was just made");
+        self.run_mut(id).expect("the original run exists").rerun.retried_by = Some(new.number);
+        let run = self.run_mut(new).expect("the run was created above");
         run.rerun = Rerun { planned, resolves, ..Rerun::default() };
         if is_queued {
             run.state = QUEUED;
@@ -71,10 +71,11 @@ impl Model {
         Ok(new)
     }
 
-    /// A periodic job whose schedule is over counts its live runs again.
+    /// Recreates the recurrence of a periodic job whose schedule has ended, so that it can have several
+    /// active runs.
     pub(super) fn allow_several(&mut self, id: JobId) {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("it is live");
+        let job = self.jobs.get_mut(&id).expect("the job is active");
         let settled = job.runs.values().rfind(|run| !run.by_hand).map_or(now, |run| match run.state {
             State::Ended(Fate::Skipped { last, .. }, _) => last,
             _ => run.due,
@@ -97,7 +98,7 @@ impl Model {
             State::Ended(Fate::Dead, _) if run.rerun.dismissed => Refusal::AlreadyDismissed(id),
             State::Ended(Fate::Dead, _) => {
                 (run.rerun.dismissed, run.rerun.is_protected) = (true, false);
-                // The line in the job log.
+                // The line in the job log consumes an id.
                 self.id();
                 self.rare("dismissed");
                 return Reply::Acted(ActAnswer::Dismissed(id));
@@ -106,7 +107,8 @@ impl Model {
         })
     }
 
-    /// After each command: retries that have ended resolve their originals or give them back, and queued ones move up.
+    /// Runs after each command. Finished retries resolve their original runs or return them to the dead
+    /// queue, and queued retries start.
     pub(super) fn settle_reruns(&mut self) {
         let mut reached = Vec::new();
         for job in self.jobs.values_mut() {

@@ -1,4 +1,4 @@
-//! What time does: it ripens, gives up, plans, forgets and counts, told again.
+//! Models time-driven behaviour: due runs, start deadlines, cron plans, retention and statistics.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ impl Model {
         }
     }
 
-    /// Whatever was ready and could no longer start.
+    /// Skips the ready runs whose start deadline has passed.
     fn give_up(&mut self) {
         let now = self.now;
         let mut late = Vec::new();
@@ -41,7 +41,7 @@ impl Model {
 
     pub(super) fn ripen(&mut self, id: RunId) {
         let now = self.now;
-        let run = self.run_mut(id).expect("it lives");
+        let run = self.run_mut(id).expect("the run is active");
         if !matches!(run.state, State::Waiting(until) if until <= now) {
             return;
         }
@@ -60,7 +60,7 @@ impl Model {
         }
     }
 
-    /// Every instant that is due gets its fate; what waits for a plan does so in vain.
+    /// Settles all due occurrences without waiting for another plan.
     pub(super) fn settle_before_the_end(&mut self, id: JobId) {
         while self.settle_next(id) {}
         if self.jobs[&id].rhythm.as_ref().is_some_and(|rhythm| rhythm.stalled) {
@@ -73,17 +73,18 @@ impl Model {
     }
 
     fn plan_ends(&mut self, id: JobId, it_does: bool) {
-        let rhythm = self.jobs.get_mut(&id).and_then(|job| job.rhythm.as_mut()).expect("it has stalled");
+        let rhythm = self.jobs.get_mut(&id).and_then(|job| job.rhythm.as_mut()).expect("a stalled job has a recurrence");
         rhythm.stalled = false;
         if let Next::Planned { ended, .. } = &mut rhythm.next {
             *ended = it_does;
         }
     }
 
-    /// Settles the next instant of a job that is due; false if none is or none can be decided.
+    /// Settles the job's next due occurrence. Returns false if none is due or the decision needs another
+    /// plan.
     pub(super) fn settle_next(&mut self, id: JobId) -> bool {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("it is looked at");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
         let (live, spec) = (job.live(), Arc::clone(&job.spec));
         if job.suspended {
             return false;
@@ -130,7 +131,7 @@ impl Model {
         true
     }
 
-    /// Neighbours that were skipped for the same reason share a row.
+    /// Records skipped occurrences. Consecutive ones with the same reason share a row.
     pub(super) fn skip(
         &mut self,
         id: JobId,
@@ -141,14 +142,14 @@ impl Model {
     ) {
         self.rare(match reason {
             SkipReason::Misfired => "misfired",
-            SkipReason::PreviousStillLive => "previous still live",
+            SkipReason::PreviousStillLive => "previous run still active",
             SkipReason::DeadlinePassed => "deadline passed",
-            SkipReason::Suspended => "suspended instants",
+            SkipReason::Suspended => "occurrences skipped while suspended",
             SkipReason::Superseded | SkipReason::TooManyLive => "skipped",
         });
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("it is settled");
-        let rhythm = job.rhythm.as_mut().expect("it has instants");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
+        let rhythm = job.rhythm.as_mut().expect("a job with occurrences has a recurrence");
         rhythm.settled = last;
         if let Some((number, _)) = rhythm.skipping.filter(|(_, before)| *before == reason)
             && let Some(Run {
@@ -162,8 +163,8 @@ impl Model {
         }
         rhythm.skipping = Some((job.next_number, reason));
         self.make(id, first, false);
-        let job = self.jobs.get_mut(&id).expect("it is settled");
-        let (_, run) = job.runs.last_key_value().expect("made just now");
+        let job = self.jobs.get_mut(&id).expect("the job exists");
+        let (_, run) = job.runs.last_key_value().expect("the run was created above");
         let state = State::Ended(Fate::Skipped { reason, last, count }, now);
         let run = Run { state, ..run.clone() };
         job.runs.insert(job.next_number - 1, run);
@@ -178,7 +179,7 @@ impl Model {
         let until = ahead.last().copied().unwrap_or(rhythm.settled);
         let mut right = plan.revision == revision && plan.after == until && plan.resumed == rhythm.resumed;
         right &= !suspended;
-        // Each range, and when it may end at the latest; then what comes.
+        // Validate the order and the upper bound of each range, then the order of the upcoming occurrences.
         let mut from = until;
         if let Some(range) = plan.suspended {
             right &= range.count > 0 && from < range.first && range.first <= range.last;
@@ -195,7 +196,7 @@ impl Model {
             from = *instant;
         }
         if !right {
-            self.rare("plan refused");
+            self.rare("plan rejected");
             return false;
         }
         let late = if plan.skipped.is_some() { std::mem::take(ahead) } else { Vec::new() };
@@ -255,7 +256,7 @@ impl Model {
         self.events.retain(|(at, ..)| *at >= now - limits.node_events_kept);
         let most = usize::try_from(limits.node_events_max).unwrap_or(usize::MAX);
         self.events.drain(..self.events.len().saturating_sub(most));
-        *self.rare.entry("event forgotten").or_default() += (before - self.events.len()) as u64;
+        *self.rare.entry("node event purged").or_default() += (before - self.events.len()) as u64;
         self.alarms.expire(now);
         let before = self.series.len();
         let oldest_kept = minute(now - limits.stats_kept);
@@ -263,7 +264,7 @@ impl Model {
         while self.series.len() as u64 > limits.stats_rows_max {
             self.series.pop_first();
         }
-        *self.rare.entry("series forgotten").or_default() += (before - self.series.len()) as u64;
+        *self.rare.entry("time series purged").or_default() += (before - self.series.len()) as u64;
     }
 
     pub(super) fn stats(&mut self, told: &Stats) {

@@ -1,4 +1,4 @@
-//! TaskTrackers come and go, told again.
+//! Models TaskTracker sessions and the deletion of node groups.
 
 use super::{Job, Model, Run, State, Tracker};
 use crate::domain::{Identity, NodeGroup, SessionId};
@@ -23,8 +23,8 @@ impl Model {
         if let Some((old, ..)) = known.filter(|(old, ..)| *old != session) {
             for execution in self.executions_of(old) {
                 if online.holds.contains(&execution) {
-                    let run = self.find(execution).expect("it executes");
-                    self.run_mut(run).expect("it executes").state = State::Executing(execution, session);
+                    let run = self.find(execution).expect("the execution belongs to a run");
+                    self.run_mut(run).expect("the execution belongs to a run").state = State::Executing(execution, session);
                     self.rare("taken over");
                 } else {
                     self.reclaim(execution, ReclaimReason::TrackerRestarted);
@@ -34,7 +34,7 @@ impl Model {
         let (start, capacity, kinds) = (online.start, online.capacity, online.kinds.clone());
         let stays = known.is_some_and(|(old, ..)| old == session);
         let (drained, slots) = self.trackers.get(&key).map_or((None, None), |it| (it.drained, it.slots));
-        // Who starts anew stays drained, and does not leave.
+        // A restarted process stays drained, but does not have to exit.
         let drained = drained.map(|leave| leave && stays);
         let tracker = Tracker { session, start, online: true, since, capacity, kinds, drained, slots };
         self.trackers.insert(key, tracker);
@@ -64,7 +64,7 @@ impl Model {
     pub(super) fn delete_group(&mut self, group: &NodeGroup) -> Reply {
         let trackers = || self.trackers.iter().filter(|((of, _), _)| of == group);
         let online = trackers().filter(|(_, it)| it.online).count() as u64;
-        // A run that executed while its job moved stays of the group that it was of.
+        // A run that was executed before its job moved stays in the old group.
         let runs: Vec<&Run> = self.jobs.values().flat_map(|job| job.runs.values()).collect();
         let of_group = |run: &&&Run| run.group == *group;
         let live_runs = runs.iter().filter(of_group).filter(|run| run.is_live()).count();

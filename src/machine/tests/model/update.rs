@@ -1,4 +1,4 @@
-//! An update, told again: what waits takes the new revision, what executes keeps its own.
+//! Models updates: waiting runs adopt the new revision, and executing runs keep theirs.
 
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ impl Model {
 
     fn revise(&mut self, id: JobId, new: Arc<JobSpec>) {
         let now = self.now;
-        let job = self.jobs.get_mut(&id).expect("it lives");
+        let job = self.jobs.get_mut(&id).expect("the job is active");
         let old = std::mem::replace(&mut job.spec, Arc::clone(&new));
         job.revision += 1;
         let rescheduled = old.schedule != new.schedule;
@@ -83,7 +83,7 @@ impl Model {
             seen.push("moved to another group");
         }
         for number in job.live_numbers() {
-            let run = job.runs.get_mut(&number).expect("it lives");
+            let run = job.runs.get_mut(&number).expect("the run is active");
             if matches!(run.state, State::Executing(..)) {
                 seen.push("updated while executing");
                 continue;
@@ -120,9 +120,9 @@ impl Model {
         seen.into_iter().for_each(|what| self.rare(what));
     }
 
-    /// A run that does not execute runs the newest revision.
+    /// Moves a run that is not executing to the newest revision.
     pub(super) fn take_newest(&mut self, id: RunId) {
-        let job = self.jobs.get_mut(&id.job).expect("its run is known");
+        let job = self.jobs.get_mut(&id.job).expect("the job of a run exists");
         let (spec, revision) = (Arc::clone(&job.spec), job.revision);
         let Some(run) = job.runs.get_mut(&id.number) else { return };
         if run.revision == revision
@@ -142,7 +142,7 @@ impl Model {
 }
 
 impl Job {
-    /// How the last of its runs that is known ended.
+    /// Returns the final state of the job's last retained run.
     pub(super) fn ended_as(&self) -> Fate {
         let last = self.runs.get(&self.next_number.saturating_sub(1)).or(self.runs.values().next());
         last.map_or(Fate::Cancelled, |run| match run.state {
@@ -155,12 +155,13 @@ impl Job {
 }
 
 impl Rhythm {
-    /// What comes next under another schedule of the same type; all that is due is settled.
+    /// Returns the upcoming occurrences under a new schedule of the same type. All due occurrences must be
+    /// settled.
     fn rescheduled(&self, old: &JobSpec, new: &JobSpec, now: Timestamp) -> Next {
         let (Schedule::Repeat(old), Schedule::Repeat(new)) = (&old.schedule, &new.schedule) else {
             return Next::Planned { ahead: Vec::new(), ended: false };
         };
-        let Next::Grid { next, left, .. } = self.next else { unreachable!("a repeat job has a grid") };
+        let Next::Grid { next, left, .. } = self.next else { unreachable!("a repeat job has an interval recurrence") };
         let next = self.grid_goes_on(next, old, new, now);
         let done = old.count.zip(left).map_or(0, |(count, left)| count.saturating_sub(left));
         Next::Grid { next, interval: new.interval, left: new.count.map(|count| count.saturating_sub(done)) }

@@ -1,4 +1,5 @@
-//! Random commands at the newest feature level, with many retries, dismissals and unchanged replacements among them.
+//! Runs the differential test at the newest feature level, with many retries, dismissals and unchanged
+//! replacements.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ const RARE: &[(&str, u64)] = &[
     ("dismissed", 30),
     ("dead run protected", 30),
     ("dead run released", 30),
-    ("forgotten as found", 10),
+    ("purge plan used", 10),
 ];
 
 #[test]
@@ -70,7 +71,7 @@ impl World {
         }
     }
 
-    /// Mostly a dead run.
+    /// Picks a finished run, usually a dead one.
     fn ended_run(&mut self) -> RunId {
         let is_any = self.chance.one_in(4);
         let mut ended = Vec::new();
