@@ -1,4 +1,5 @@
-//! Who may do what: roles, and for which node groups and kinds.
+//! Authorization: roles, the rights that they grant, and the scope of node groups and kinds to which a token
+//! is limited.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,18 +8,18 @@ use serde::{Deserialize, Serialize};
 
 use super::{FieldError, JobSpec, Kind, NodeGroup};
 
-/// What a caller needs for a call.
+/// A permission that an API call requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Right {
-    /// To read what there is.
+    /// Read jobs and cluster state.
     See,
-    /// To submit jobs, and to act on them.
+    /// Submit and manage jobs.
     Submit,
-    /// To take jobs and to say how they ended.
+    /// Receive jobs and report their outcomes.
     Work,
-    /// To steer queues, TaskTrackers and alarms.
+    /// Manage queues, TaskTrackers and alarms.
     Operate,
-    /// To change the cluster, and who may do what.
+    /// Change the cluster and its access control.
     Administer,
 }
 
@@ -26,7 +27,7 @@ impl Right {
     pub const ALL: [Right; 5] = [Right::See, Right::Submit, Right::Work, Right::Operate, Right::Administer];
 }
 
-/// What somebody is.
+/// The role of an API token. [`Role::has`] defines the rights of each role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Role {
     Admin,
@@ -40,7 +41,8 @@ impl Role {
     pub const ALL: [Role; 5] =
         [Role::Admin, Role::Operator, Role::Submitter, Role::TaskTracker, Role::Viewer];
 
-    /// A submitter takes no jobs, and a TaskTracker submits none: neither one's token is worth the other's.
+    /// Returns whether this role grants `right`. A submitter cannot run jobs and a TaskTracker cannot submit
+    /// them, so neither token can stand in for the other.
     pub const fn has(self, right: Right) -> bool {
         match self {
             Role::Admin => true,
@@ -79,7 +81,7 @@ impl FromStr for Role {
     }
 }
 
-/// For which node groups and kinds of jobs; an empty list is all of them.
+/// The node groups and job kinds that a token may access. An empty list, the default, allows all of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Scope {
     pub groups: Vec<NodeGroup>,
@@ -109,16 +111,16 @@ impl Scope {
     }
 }
 
-/// The most node groups, and the most kinds, that one token names.
+/// The maximum number of node groups in one token's scope. The same limit applies to kinds.
 const SCOPE_MAX: usize = 100;
 
 impl Scope {
     /// # Errors
-    /// If it has too many.
+    /// Fails if the scope lists more than 100 node groups or more than 100 kinds.
     pub fn check(&self) -> Result<(), FieldError> {
         for (field, count) in [("node_groups", self.groups.len()), ("kinds", self.kinds.len())] {
             if count > SCOPE_MAX {
-                return Err(FieldError::new(field, format!("are {count}; at most {SCOPE_MAX}")));
+                return Err(FieldError::new(field, format!("has {count} entries; at most {SCOPE_MAX} are allowed")));
             }
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! What a runner says when it is done: LTS's four actions.
+//! The outcome that a runner reports when an execution ends, classified by LTS's four actions.
 
 use std::fmt;
 
@@ -6,16 +6,16 @@ use serde::{Deserialize, Serialize};
 
 use super::Millis;
 
-/// LTS's four outcomes of an execution. The order is the stored order: append only.
+/// How an execution ended, as in LTS. Variants are stored by position, so only append new ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Action {
-    /// The run is done.
+    /// The run succeeded.
     ExecuteSuccess,
-    /// The run has failed for good: no retry.
+    /// The run failed permanently and is not retried.
     ExecuteFailed,
-    /// Not now: try again after the retry delay.
+    /// The job cannot run now. The run is retried after the retry delay, if it has retries left.
     ExecuteLater,
-    /// Something broke: try again after the retry delay.
+    /// An unexpected error occurred. The run is retried after the retry delay, if it has retries left.
     ExecuteException,
 }
 
@@ -23,7 +23,7 @@ impl Action {
     pub const ALL: [Action; 4] =
         [Action::ExecuteSuccess, Action::ExecuteFailed, Action::ExecuteLater, Action::ExecuteException];
 
-    /// Whether the policy of the job may try again.
+    /// Returns whether the job's retry policy applies to this action.
     pub const fn is_retryable(self) -> bool {
         matches!(self, Action::ExecuteLater | Action::ExecuteException)
     }
@@ -44,14 +44,15 @@ impl fmt::Display for Action {
     }
 }
 
-/// What one execution reports.
+/// The result of one execution.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
     pub action: Action,
-    /// What the runner returned, at most [`super::limits::RESULT_BYTES_MAX`] bytes.
+    /// The runner's return value, at most [`super::limits::RESULT_BYTES_MAX`] bytes.
     pub result: bytes::Bytes,
-    /// What went wrong, at most [`super::limits::ERROR_BYTES_MAX`] bytes; empty on success.
+    /// The error message, at most [`super::limits::ERROR_BYTES_MAX`] bytes. It is empty on success.
     pub error: String,
-    /// With `ExecuteLater` or `ExecuteException`: the runner's own wish for the delay, else the job's policy decides.
+    /// The retry delay that the runner requests with `ExecuteLater` or `ExecuteException`. `None` uses the
+    /// job's retry policy.
     pub retry_after: Option<Millis>,
 }

@@ -1,4 +1,5 @@
-//! Who asked for a change, and from where: it travels with the change into the log.
+//! The identity and address of the caller that requested a change. Both are replicated with the change in the
+//! Raft log.
 
 use std::fmt;
 
@@ -6,32 +7,33 @@ use serde::{Deserialize, Serialize};
 
 use super::{Role, TokenId};
 
-/// Whoever wants something changed.
+/// The caller that requested a change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Actor {
     pub who: Who,
-    /// The address that the caller called from, without its port; empty if there was none. Text, since replicas hash it.
+    /// The caller's address without the port, or empty if it has none. It is stored as text because replicas
+    /// hash it.
     pub from: String,
 }
 
-/// Who somebody is, as far as he was asked.
+/// The authenticated identity of a caller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Who {
-    /// Nobody was asked who he is.
+    /// The caller was not authenticated.
     Anybody,
-    /// Whoever can read a JobTracker's data directory.
+    /// A caller that can read a JobTracker's data directory.
     Owner,
-    /// Whoever shows this token.
+    /// A caller that presented this API token.
     Token {
         id: TokenId,
-        /// What it was called when it was made.
+        /// The name that the token was created with.
         name: String,
         role: Role,
     },
 }
 
 impl Actor {
-    /// Roughly what it takes in the log.
+    /// Returns the approximate size of this value in the Raft log.
     pub fn bytes(&self) -> usize {
         let who = match &self.who {
             Who::Anybody | Who::Owner => 0,

@@ -1,4 +1,4 @@
-//! What an alarm is about: the rule that raised it, and how bad that is.
+//! Alarm rules and severities.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,7 +9,7 @@ use super::FieldError;
 
 macro_rules! rules {
     ($($(#[doc = $about:literal])* $rule:ident $number:literal $name:literal $unit:literal;)*) => {
-        /// Why there is an alarm. The order is that of the stored numbers.
+        /// The condition that raises an alarm. Variants are ordered by their stored numbers.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum AlarmRule {
             $($(#[doc = $about])* $rule,)*
@@ -18,17 +18,17 @@ macro_rules! rules {
         impl AlarmRule {
             pub const ALL: &[AlarmRule] = &[$(AlarmRule::$rule),*];
 
-            /// As people and other programs write it.
+            /// Returns the rule's name as it appears in the configuration, the CLI and the API.
             pub const fn as_str(self) -> &'static str {
                 match self { $(AlarmRule::$rule => $name),* }
             }
 
-            /// Of its value and its threshold.
+            /// Returns the unit of the rule's value and threshold.
             pub const fn unit(self) -> &'static str {
                 match self { $(AlarmRule::$rule => $unit),* }
             }
 
-            /// The stored number: it never changes and is never used again.
+            /// Returns the stored number, which never changes and is never reused.
             pub const fn number(self) -> u8 {
                 match self { $(AlarmRule::$rule => $number),* }
             }
@@ -46,33 +46,33 @@ macro_rules! rules {
 rules! {
     /// A node group has ready runs and no TaskTracker online.
     NoTaskTracker 1 "no_tasktracker" "runs";
-    /// The oldest ready run of a node group waits for too long.
+    /// The oldest ready run of a node group has waited too long.
     BacklogAge 2 "backlog_age" "ms";
     /// Too many runs of a node group are ready.
     BacklogCount 3 "backlog_count" "runs";
-    /// Too many of the runs of a node group that finished lately failed.
+    /// Too many of a node group's recently finished runs failed.
     FailureRatio 4 "failure_ratio" "percent";
-    /// Runs of a node group used up their retries or reclaims.
+    /// Runs of a node group exhausted their retries or reclaims.
     DeadRun 5 "dead_run" "runs";
-    /// An instant of a periodic job has not started long after it was due.
+    /// An occurrence of a periodic job has not started long after its scheduled time.
     CronLateness 6 "cron_lateness" "ms";
-    /// A TaskTracker fell silent and has not come back.
+    /// A TaskTracker stopped sending heartbeats and has not reconnected.
     TaskTrackerOffline 7 "tasktracker_offline" "ms";
-    /// The leader does not hear another JobTracker.
+    /// The leader gets no responses from another JobTracker.
     JobTrackerDown 8 "jobtracker_down" "ms";
     /// A JobTracker's clock is far from the majority's.
     ClockSkew 9 "clock_skew" "ms";
-    /// A JobTracker knows no leader.
+    /// A JobTracker has no known leader.
     NoLeader 10 "no_leader" "ms";
     /// The disk of a JobTracker is almost full.
     DiskLow 11 "disk_low" "percent";
-    /// A JobTracker has almost as many files and connections open as it may.
+    /// A JobTracker is close to its limit of open files and connections.
     OpenFiles 12 "open_files" "percent";
-    /// A JobTracker takes more memory than it was allotted.
+    /// A JobTracker uses more memory than its budget.
     Memory 13 "memory" "bytes";
-    /// Feedback to a group of JobClients is near the most that is kept.
+    /// The unacknowledged feedback for a group of JobClients is close to the retention limit.
     FeedbackBacklog 14 "feedback_backlog" "percent";
-    /// Whoever reaches a JobTracker from another machine may do anything.
+    /// A JobTracker grants full access to unauthenticated callers on other hosts.
     OpenPorts 15 "open_ports" "ports";
     /// A token that has been used expires soon, or has just expired.
     TokenExpiry 16 "token_expiry" "ms";
@@ -90,17 +90,17 @@ impl FromStr for AlarmRule {
         let known = AlarmRule::ALL.iter().find(|rule| rule.as_str() == text);
         known.copied().ok_or_else(|| {
             let names: Vec<&str> = AlarmRule::ALL.iter().map(|rule| rule.as_str()).collect();
-            FieldError::new("rule", format!("{text:?} is no rule; the rules are {}", names.join(", ")))
+            FieldError::new("rule", format!("unknown rule {text:?}; the rules are {}", names.join(", ")))
         })
     }
 }
 
-/// How bad it is.
+/// The urgency of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum AlarmSeverity {
-    /// Somebody should look during the day.
+    /// The alarm needs attention during working hours.
     Warning,
-    /// Somebody should look now.
+    /// The alarm needs immediate attention.
     Critical,
 }
 
@@ -148,7 +148,7 @@ mod tests {
         assert_eq!(AlarmRule::from_number(0), None);
         let problem = "backlog".parse::<AlarmRule>().unwrap_err().to_string();
         assert!(
-            problem.starts_with("rule: \"backlog\" is no rule; the rules are no_tasktracker, "),
+            problem.starts_with("rule: unknown rule \"backlog\"; the rules are no_tasktracker, "),
             "{problem}"
         );
     }

@@ -1,10 +1,11 @@
-//! Lines that user code writes about a run; they reach the job log.
+//! Business log lines, which user code writes during a run. They are stored in the job log.
 
 use serde::{Deserialize, Serialize};
 
 use super::Timestamp;
 
-/// LTS's levels, and WARN. The order is the stored order: append only.
+/// The level of a business log line: LTS's levels plus `Warn`. Variants are stored by position, so only
+/// append new ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum BizLogLevel {
     Debug,
@@ -24,7 +25,7 @@ impl BizLogLevel {
     }
 }
 
-/// One line as the TaskTracker's clock saw it.
+/// One business log line. Its timestamp comes from the TaskTracker's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BizLogLine {
     pub at: Timestamp,

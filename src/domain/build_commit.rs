@@ -30,7 +30,7 @@ pub fn build_commit() -> &'static str {
 }
 
 impl CommitSources {
-    /// Sets what [`build_commit`] returns. Only the first call has an effect.
+    /// Sets the value that [`build_commit`] returns. Only the first call has an effect.
     pub fn register(self) {
         COMMIT.get_or_init(|| self.commit().unwrap_or_else(|| UNKNOWN.to_owned()));
     }

@@ -1,14 +1,14 @@
-//! A field that is wrong: which one, what is wrong with it, what would be right.
+//! A validation error for one field of a request.
 
 use std::borrow::Cow;
 use std::fmt;
 
-/// One violation; a refused request carries all that were found.
+/// One invalid field. A rejected request lists all invalid fields that were found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldError {
-    /// The field's path as the wire names it, such as `job.cron.expression`.
+    /// The field's path in the API, such as `job.cron.expression`.
     pub field: Cow<'static, str>,
-    /// A lower-case fragment that says what is wrong and what would be right.
+    /// A lower-case phrase that describes the problem and the valid values.
     pub problem: String,
 }
 
@@ -17,7 +17,8 @@ impl FieldError {
         FieldError { field: field.into(), problem: problem.into() }
     }
 
-    /// The same violation seen from outside: `expression` under `job.cron` is `job.cron.expression`.
+    /// Prefixes the field's path with `parent`. For example, `expression` under `job.cron` becomes
+    /// `job.cron.expression`.
     pub fn under(self, parent: &str) -> FieldError {
         FieldError { field: format!("{parent}.{}", self.field).into(), problem: self.problem }
     }

@@ -1,17 +1,20 @@
-//! Ids come from the log: a position is the (raised) index of an entry and an ordinal within it.
+//! Ids derived from the Raft log. A position is the index of a log entry (plus an offset after a restore) and
+//! an ordinal within that entry.
 //!
-//! One u64 holds both, so positions are ordered like the log, an execution's position is its fencing token, and a
-//! token that user code stores elsewhere only ever grows. As text: `42.0`.
+//! Both parts are packed into one `u64`, so positions are ordered like the log. An execution's position
+//! therefore serves as its fencing token, which only increases. The text form is `INDEX.ORDINAL`, such as
+//! `42.0`.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// How many bits of a position are the ordinal within one entry: a million ids an entry.
+/// The number of bits for the ordinal, which allows about a million ids per log entry.
 const ORDINAL_BITS: u32 = 20;
 
-/// A place in the log: entry index (44 bits: 250 years at 2,000 entries a second) and ordinal (20 bits).
+/// A position in the Raft log: an entry index (44 bits, enough for 250 years at 2,000 entries per second) and
+/// an ordinal (20 bits).
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Position(u64);
@@ -23,10 +26,11 @@ impl Position {
     pub const ORDINAL_MAX: u32 = (1 << ORDINAL_BITS) - 1;
 
     /// # Panics
-    /// If `index` or `ordinal` does not fit: limits on entries keep far below both.
+    /// Panics if `index` or `ordinal` does not fit. The limits on log entries keep both far below their
+    /// maximum.
     pub const fn new(index: u64, ordinal: u32) -> Position {
-        assert!(index < 1 << (64 - ORDINAL_BITS), "the log index fits 44 bits");
-        assert!(ordinal <= Position::ORDINAL_MAX, "an entry makes fewer than a million ids");
+        assert!(index < 1 << (64 - ORDINAL_BITS), "the log index must fit in 44 bits");
+        assert!(ordinal <= Position::ORDINAL_MAX, "the ordinal must fit in 20 bits");
         Position(index << ORDINAL_BITS | ordinal as u64)
     }
 
@@ -34,7 +38,7 @@ impl Position {
         Position(raw)
     }
 
-    /// The fencing token: one number that only grows.
+    /// Returns the position as one increasing number, which is suitable as a fencing token.
     pub const fn as_u64(self) -> u64 {
         self.0
     }
@@ -60,7 +64,7 @@ impl fmt::Debug for Position {
     }
 }
 
-/// A text that should have been an id.
+/// The error for a string that is not a valid id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not an id such as {example}")]
 pub struct ParseIdError {
@@ -115,34 +119,35 @@ macro_rules! position_id {
 }
 
 position_id!(
-    /// What was submitted; kept through replacement, retries and all cycles.
+    /// The id of a job. It stays the same across replacements, retries and all occurrences.
     JobId
 );
 impl JobId {
-    /// The least id after this one, which ends a range that has it.
+    /// Returns the next greater id, for use as the exclusive end of a range that includes this one.
     #[cfg(feature = "machine")]
     pub(crate) const fn next(self) -> JobId {
         JobId::from_u64(self.as_u64().saturating_add(1))
     }
 }
 position_id!(
-    /// One attempt at a run by one TaskTracker. It is the fencing token.
+    /// The id of one attempt at a run by one TaskTracker. It is also the fencing token.
     ExecutionId
 );
 position_id!(
-    /// One start of one TaskTracker process.
+    /// The id of a TaskTracker session. Each start of a TaskTracker process gets a new one.
     SessionId
 );
 position_id!(
-    /// One start of one JobClient process.
+    /// The id of a JobClient session. Each start of a JobClient process gets a new one.
     ClientId
 );
 position_id!(
-    /// One time that an alarm was raised: the next time has another.
+    /// The id of a raised alarm. An alarm that recovers and is raised again gets a new id.
     AlarmId
 );
 
-/// One planned instant of a job: the job and a number that counts its runs. As text: `42.0/3`.
+/// The id of a run, which is one occurrence of a job: the job id and the run's sequence number. The text form
+/// is `42.0/3`.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RunId {
     pub job: JobId,
@@ -150,11 +155,13 @@ pub struct RunId {
 }
 
 impl RunId {
-    /// No run: where something is told of a run, the greatest number stands for the job itself.
+    /// Returns the sentinel id that refers to the whole job instead of one of its runs. Its number is
+    /// `u64::MAX`.
     pub const fn of_whole(job: JobId) -> RunId {
         RunId { job, number: u64::MAX }
     }
 
+    /// Returns whether this is the sentinel id that refers to the whole job.
     pub fn is_whole(self) -> bool {
         self.number == u64::MAX
     }
@@ -197,7 +204,7 @@ mod tests {
     #[test]
     fn what_is_no_id_is_named_in_the_error() {
         for text in ["", "42", "42.", ".1", "-1.0", "42.1048576", "99999999999999.0", "42.0\n"] {
-            let error = text.parse::<JobId>().expect_err("must be refused").to_string();
+            let error = text.parse::<JobId>().expect_err("the id must be rejected").to_string();
             assert_eq!(error, format!("{text:?} is not an id such as 42.0"));
         }
         assert_eq!("42.0/3".parse(), Ok(RunId { job: JobId(Position::new(42, 0)), number: 3 }));

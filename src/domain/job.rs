@@ -1,4 +1,4 @@
-//! A job as it was submitted.
+//! The job specification: all submitted properties of a job, with their defaults and limits.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,10 +14,10 @@ use super::{
     TaskId, Timestamp,
 };
 
-/// LTS's default; smaller runs first.
+/// The default priority, as in LTS. Jobs with a smaller value run first.
 pub const PRIORITY_DEFAULT: i32 = 100;
 
-/// Bounds of a single job that hold everywhere; the replicated limits may only be lower.
+/// Hard limits for a single job. The configurable cluster limits can only be lower.
 pub mod limits {
     /// The largest payload in bytes.
     pub const PAYLOAD_BYTES_MAX: usize = 1 << 20;
@@ -25,15 +25,15 @@ pub mod limits {
     pub const RESULT_BYTES_MAX: usize = 64 << 10;
     /// The longest error text of an execution in bytes.
     pub const ERROR_BYTES_MAX: usize = 8 << 10;
-    /// The most string parameters of a job.
+    /// The maximum number of params of a job, including secret params.
     pub const PARAMS_MAX: usize = 128;
-    /// All parameters' names and values together, in bytes (LTS: a 64 KB column).
+    /// The maximum total size of all param names and values in bytes. LTS stores them in a 64 KB column.
     pub const PARAMS_BYTES_MAX: usize = 64 << 10;
     /// The longest cron expression in bytes (LTS: 128).
     pub const EXPRESSION_BYTES_MAX: usize = 256;
-    /// The most executions that one TaskTracker runs at a time.
+    /// The maximum concurrency of one TaskTracker.
     pub const CAPACITY_MAX: u32 = 4096;
-    /// The most instants that the misfire policy may catch up.
+    /// The maximum number of missed occurrences that a misfire policy may catch up.
     pub const CATCH_UP_MAX: u32 = 1000;
     /// The longest run timeout, start deadline or interval, in milliseconds: ten years.
     pub const SPAN_MS_MAX: u64 = 10 * 366 * 24 * 3600 * 1000;
@@ -57,60 +57,69 @@ pub enum JobType {
     Repeat,
 }
 
-/// What a submit does when a live job has the same task id in the same node group. Stored order: append only.
+/// How a submit is handled when an active job in the same node group has the same task id. Variants are
+/// stored by position, so only append new ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OnConflict {
-    /// The live job stays; the answer says EXISTS and names it.
+    /// Keeps the active job. The response has the status `EXISTS` and that job's id. This is the default.
     #[default]
     Ignore,
-    /// The live job takes the new specification as its next revision (LTS: `replaceOnExist`).
+    /// Makes the new specification the next revision of the active job (LTS: `replaceOnExist`).
     Replace,
-    /// The submit is refused.
+    /// Rejects the submit.
     Reject,
 }
 
-/// Everything that a submitter says about a job. Immutable: a change makes a new revision.
+/// The specification of a job. It is immutable: a change creates a new revision. [`JobSpec::new`] sets the
+/// defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobSpec {
     pub task_id: TaskId,
-    /// The TaskTrackers that may run it.
+    /// The node group whose TaskTrackers may run the job.
     pub node_group: NodeGroup,
     pub kind: Kind,
     pub content_type: ContentType,
-    /// Opaque bytes, at most [`limits::PAYLOAD_BYTES_MAX`]. Travels and rests beside the other fields: see `codec`.
+    /// Opaque bytes, at most [`limits::PAYLOAD_BYTES_MAX`]. The payload is encoded separately from the other
+    /// fields; see `codec`.
     #[serde(skip)]
     pub payload: Bytes,
     pub params: BTreeMap<String, String>,
-    /// Smaller runs first.
+    /// Jobs with a smaller value run first. The default is [`PRIORITY_DEFAULT`].
     pub priority: i32,
     pub schedule: Schedule,
     pub retry: RetryPolicy,
-    /// An execution is told to stop after this; `None` lets it run.
+    /// The time after which an execution is asked to stop. `None`, the default, sets no limit.
     pub run_timeout: Option<Millis>,
-    /// A run that has not started this long after its due time is skipped; `None` waits for ever.
+    /// A run that has not started this long after its due time is skipped. `None`, the default, waits
+    /// indefinitely.
     pub start_deadline: Option<Millis>,
-    /// LTS's `relyOnPrevCycle`: an instant is skipped while a run of the job executes or waits for a retry.
+    /// Whether an occurrence is skipped while an earlier run is executing or waiting for a retry (LTS:
+    /// `relyOnPrevCycle`). The default is `true`.
     pub rely_on_previous_cycle: bool,
     pub misfire: MisfirePolicy,
-    /// How late an instant may ripen before the misfire policy decides.
+    /// How late an occurrence may become due before the misfire policy applies. The default is 60 seconds.
     pub misfire_after: Millis,
     pub on_conflict: OnConflict,
-    /// LTS's `submitNodeGroup`: the JobClients that the job comes from.
+    /// The node group of the JobClients that submitted the job and receive its feedback (LTS:
+    /// `submitNodeGroup`).
     pub submit_node_group: Option<NodeGroup>,
-    /// LTS's `needFeedback`: a JobClient of that group shall hear how each run ended.
+    /// Whether a JobClient of `submit_node_group` receives feedback when a run ends (LTS: `needFeedback`).
+    /// The default is `false`.
     pub need_feedback: bool,
     pub trace: Option<TraceContext>,
-    /// Stored beside the other fields, like the payload; so the next one.
+    /// Params that only the executing TaskTracker can read. Like the payload, this field and `submitted_by`
+    /// are encoded separately.
     #[serde(skip)]
     pub secret_params: SecretParams,
-    /// The name of the token that brought this; empty where nobody was asked.
+    /// The name of the token that submitted the job, or empty if the caller was not authenticated.
     #[serde(skip)]
     pub submitted_by: String,
     #[serde(skip)]
     pub extension: JobExtension,
 }
 
-/// As it was derived, and what feature level 4 added only where it is used: releases compare their digests.
+/// Matches the originally derived hash and adds the fields of feature level 4 only when they are set, because
+/// replicas that run different releases compare digests.
 impl Hash for JobSpec {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.task_id, &self.node_group, &self.kind, &self.content_type, &self.payload, &self.params)
@@ -126,13 +135,13 @@ impl Hash for JobSpec {
 }
 
 impl JobSpec {
-    /// A real-time job with LTS's defaults.
+    /// Creates a real-time job with LTS's defaults.
     pub fn new(node_group: NodeGroup, task_id: TaskId, kind: Kind) -> JobSpec {
         JobSpec {
             task_id,
             node_group,
             kind,
-            content_type: ContentType::new(ANY_BYTES).expect("a fixed name within the limits"),
+            content_type: ContentType::new(ANY_BYTES).expect("the default content type is a valid name"),
             payload: Bytes::new(),
             params: BTreeMap::new(),
             priority: PRIORITY_DEFAULT,
@@ -153,7 +162,7 @@ impl JobSpec {
         }
     }
 
-    /// Whether it uses what feature level 4 added.
+    /// Returns whether the job sets a field that feature level 4 added.
     pub fn has_grown(&self) -> bool {
         !self.secret_params.is_empty() || !self.submitted_by.is_empty()
     }
@@ -162,7 +171,7 @@ impl JobSpec {
         self.schedule.job_type()
     }
 
-    /// The instant of a one-shot job that is submitted at `now`; `None` for periodic jobs.
+    /// Returns the due time of a one-shot job that is submitted at `now`, or `None` for a periodic job.
     pub fn one_shot_due(&self, now: Timestamp) -> Option<Timestamp> {
         match self.schedule {
             Schedule::RealTime => Some(now),
@@ -171,15 +180,16 @@ impl JobSpec {
         }
     }
 
-    /// The JobClients that shall hear how its runs ended.
+    /// Returns the node group that receives the job's feedback, or `None` if the job needs no feedback.
     pub fn feedback_group(&self) -> Option<&NodeGroup> {
         self.submit_node_group.as_ref().filter(|_| self.need_feedback)
     }
 
-    /// Checks all bounds but the cron expression and its zone, which only the calendar understands.
+    /// Validates the job against all limits. The cron expression and its time zone are parsed separately, by
+    /// the `calendar` module.
     ///
     /// # Errors
-    /// One violation for each field that is wrong, named as the wire names it.
+    /// Returns one error for each invalid field, with the field's name in the API.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
         let mut wrong = Vec::new();
         let mut at_most = |field: &'static str, is: usize, max: usize, unit: &str| {
@@ -188,7 +198,7 @@ impl JobSpec {
             }
         };
         at_most("payload", self.payload.len(), limits::PAYLOAD_BYTES_MAX, "bytes");
-        // What is secret goes the same way.
+        // Secret params count towards the same limits.
         let params = || self.params.iter().chain(self.secret_params.reveal());
         at_most("params", params().count(), limits::PARAMS_MAX, "entries");
         let params_bytes = params().map(|(name, value)| name.len() + value.len()).sum();
@@ -271,7 +281,7 @@ mod tests {
         job.retry.retries_max = 1_000_000;
         job.need_feedback = true;
         let wrong: Vec<String> =
-            job.check().expect_err("much is wrong").iter().map(ToString::to_string).collect();
+            job.check().expect_err("the job is invalid").iter().map(ToString::to_string).collect();
         expect_test::expect![[r#"
             payload: has 2097153 bytes; at most 1048576 are allowed
             run_timeout: is 0ms; between 1ms and ten years

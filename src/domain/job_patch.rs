@@ -1,7 +1,8 @@
-//! What an update says about a job: the fields that it names, and nothing of the others.
+//! A partial update of a job.
 //!
-//! A field is written as it was sent, whatever the others have become meanwhile, so two updates of different fields do
-//! not undo each other. Not here: the task id, which is what the job is known by, and what is about the submit alone.
+//! A patch overwrites only the fields that it sets, so concurrent updates of different fields do not undo
+//! each other. It cannot change the task id, which identifies the job, or options that apply only to the
+//! submit.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +15,16 @@ use super::{
     SecretParams, Timestamp,
 };
 
-/// `None` leaves a field as it is. The order is stored.
+/// The fields to change in a job. `None` leaves a field unchanged, and `Some(None)` clears an optional field.
+/// Fields are stored by position.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobPatch {
-    /// Moves the job to another queue.
+    /// Moves the job to another node group.
     pub node_group: Option<NodeGroup>,
     pub kind: Option<Kind>,
     pub content_type: Option<ContentType>,
     pub payload: Option<Bytes>,
-    /// All of them: what is not here is gone.
+    /// Replaces all params. Params that are not listed are removed.
     pub params: Option<BTreeMap<String, String>>,
     pub priority: Option<i32>,
     pub schedule: Option<SchedulePatch>,
@@ -35,14 +37,16 @@ pub struct JobPatch {
     pub misfire_after: Option<Millis>,
     pub need_feedback: Option<bool>,
     pub submit_node_group: Option<Option<NodeGroup>>,
-    /// All of them. Stored beside the other fields, from feature level 4 on.
+    /// Replaces all secret params. The field requires feature level 4 and is encoded separately from the
+    /// others.
     #[serde(skip)]
     pub secret_params: Option<SecretParams>,
     #[serde(skip)]
     pub extension: PatchExtension,
 }
 
-/// Changes a schedule within its type. The order of the variants is stored: append only.
+/// Changes a schedule without changing the job type. Variants are stored by position, so only append new
+/// ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SchedulePatch {
     RealTime,
@@ -51,20 +55,20 @@ pub enum SchedulePatch {
     Repeat { interval: Option<Millis>, count: Option<Option<u64>>, first: Option<Option<Timestamp>> },
 }
 
-/// Why a patch does not fit a job.
+/// The reason why a patch cannot be applied to a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PatchError {
-    /// The job is of another type than the patch's schedule.
+    /// The patch's schedule belongs to a different job type.
     TypeDiffers,
-    /// What would come of it is wrong.
+    /// The patched job would be invalid.
     Wrong(Vec<FieldError>),
 }
 
 impl JobPatch {
-    /// The job as it would be.
+    /// Returns a copy of `job` with the patch applied.
     ///
     /// # Errors
-    /// If the patch changes the job's type or breaks a bound of `JobSpec::check`.
+    /// Fails if the patch changes the job type or if the result fails `JobSpec::check`.
     pub fn applied_to(&self, job: &JobSpec) -> Result<JobSpec, PatchError> {
         let mut job = job.clone();
         if let Some(patch) = &self.schedule {
@@ -166,10 +170,10 @@ mod tests {
         let patch = JobPatch { schedule: at, ..JobPatch::default() };
         assert_eq!(patch.applied_to(&cron()), Err(PatchError::TypeDiffers));
         let patch = JobPatch { run_timeout: Some(Some(Millis::ZERO)), ..JobPatch::default() };
-        let Err(PatchError::Wrong(wrong)) = patch.applied_to(&cron()) else { panic!("0 ms is no timeout") };
+        let Err(PatchError::Wrong(wrong)) = patch.applied_to(&cron()) else { panic!("a timeout of 0 ms must be rejected") };
         assert_eq!(wrong[0].field, "run_timeout");
         let patch = JobPatch { need_feedback: Some(true), ..JobPatch::default() };
-        let Err(PatchError::Wrong(wrong)) = patch.applied_to(&cron()) else { panic!("nobody could hear it") };
+        let Err(PatchError::Wrong(wrong)) = patch.applied_to(&cron()) else { panic!("feedback needs a group") };
         assert_eq!(wrong[0].field, "submit_node_group");
     }
 }

@@ -1,7 +1,7 @@
-//! The words that both sides share: ids, names, times, jobs and their outcomes.
+//! Value types shared by the server and the SDK: ids, names, times, jobs and outcomes.
 //!
-//! Everything here is a plain value. A value that exists is right: the constructors check, the floors above trust.
-//! Not here: how a value travels (`wire`), how it is stored (`machine::codec`), when a cron fires (`calendar`).
+//! Constructors validate their input, so higher layers can trust these values. Network encoding is in `wire`,
+//! storage encoding in `machine::codec`, and cron evaluation in `calendar`.
 
 mod access;
 mod action;

@@ -1,8 +1,8 @@
-//! Names that people choose: node groups, task ids, kinds, identities, request ids.
+//! Validated, user-chosen names: node groups, task ids, kinds, identities and request ids.
 //!
-//! A name is 1 to 64 printable characters (LTS's limit), so it fits one line of a log, one cell of a table and one
-//! terminator of a key. Cloning one is cheap, and most take no memory of their own: a job has four, and they are compared by
-//! the dozen for each.
+//! A name has 1 to 64 printable characters (LTS's limit). It therefore fits in one log line or table cell and
+//! never contains a key terminator. Names are cheap to clone and most are stored inline, which matters
+//! because each job has four and they are compared dozens of times.
 
 use std::fmt;
 
@@ -15,11 +15,11 @@ use super::FieldError;
 /// The longest name in characters (LTS's column width).
 const NAME_CHARS_MAX: usize = 64;
 
-/// The longest subject of an alarm: two names and what is between them.
+/// The maximum length of an alarm subject: two names and a separator.
 const SUBJECT_CHARS_MAX: usize = 2 * NAME_CHARS_MAX + 1;
 
 fn check(field: &'static str, text: &str, chars_max: usize) -> Result<(), FieldError> {
-    // Most are plain ASCII, and each key that is read from disk comes by here.
+    // Fast path for ASCII. Most names are ASCII, and every key that is read from disk is validated here.
     if (1..=chars_max).contains(&text.len()) && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
         return Ok(());
     }
@@ -41,14 +41,15 @@ fn check(field: &'static str, text: &str, chars_max: usize) -> Result<(), FieldE
     }
 }
 
-/// The content type of payloads of which nothing is said. It is just too long to be kept in place, and most jobs have it.
+/// The default content type. Most jobs use it and it is slightly too long to be stored inline, so it is kept
+/// as a static string.
 pub(super) const ANY_BYTES: &str = "application/octet-stream";
 
 fn small(text: &str) -> SmolStr {
     if text == ANY_BYTES { SmolStr::new_static(ANY_BYTES) } else { SmolStr::new(text) }
 }
 
-/// Takes a stored name as it is: it was checked when it came.
+/// Deserializes a stored name without validation, because the name was validated before it was stored.
 struct Text;
 
 impl Visitor<'_> for Text {
@@ -74,7 +75,7 @@ macro_rules! name {
 
         impl $name {
             /// # Errors
-            /// If `text` is empty, too long or not printable; the error names the field.
+            /// Fails if `text` is empty, too long or contains a control character. The error names the field.
             pub fn new(text: impl AsRef<str>) -> Result<$name, FieldError> {
                 check($field, text.as_ref(), $chars_max).map(|()| $name(small(text.as_ref())))
             }
@@ -116,19 +117,20 @@ name!(
     NodeGroup, "node_group"
 );
 name!(
-    /// The submitter's own name of a job, unique in its node group while the job lives.
+    /// The submitter's name for a job. It is unique among the active jobs of a node group.
     TaskId, "task_id"
 );
 name!(
-    /// The wire name of a payload type, chosen by the user.
+    /// The user-chosen name of a payload type. It selects the runner for a job.
     Kind, "kind"
 );
 name!(
-    /// The stable name of one TaskTracker or JobClient, the same after a restart.
+    /// The name of one TaskTracker or JobClient, which stays the same across restarts.
     Identity, "identity"
 );
 name!(
-    /// Chosen by the caller of a mutating request; a retry with the same one gets the first answer.
+    /// The idempotency key of a mutating request, chosen by the caller. A retry with the same id gets the
+    /// original response.
     RequestId, "request_id"
 );
 name!(
@@ -136,15 +138,15 @@ name!(
     ContentType, "content_type"
 );
 name!(
-    /// What an alarm is about: a node group, `node_group/identity`, or the name of a JobTracker.
+    /// The subject of an alarm: a node group, `node_group/identity`, or the name of a JobTracker.
     AlarmSubject, "subject", SUBJECT_CHARS_MAX
 );
 name!(
-    /// By what a token is known, its part that is no secret.
+    /// The public part of an API token, which identifies it.
     TokenId, "token_id"
 );
 name!(
-    /// Who is told of alarms, by the name that the configuration gives.
+    /// The configured name of a recipient of alarm notifications.
     AlarmTarget, "target"
 );
 
@@ -156,7 +158,7 @@ mod tests {
     fn a_name_is_1_to_64_printable_characters() {
         assert!(NodeGroup::new("订单 trackers-1").is_ok());
         assert!(TaskId::new("x".repeat(64)).is_ok());
-        let problem = |text: &str| TaskId::new(text).expect_err("must be refused").to_string();
+        let problem = |text: &str| TaskId::new(text).expect_err("the name must be rejected").to_string();
         assert_eq!(problem(""), "task_id: is empty; give 1 to 64 printable characters");
         assert_eq!(problem("a\nb"), "task_id: contains '\\n'; only printable characters are allowed");
         assert_eq!(problem("a\x7f"), "task_id: contains '\\u{7f}'; only printable characters are allowed");

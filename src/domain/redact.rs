@@ -1,7 +1,7 @@
 //! Removes the secret part of API tokens from messages.
 //!
-//! Errors quote the offending value, and users paste tokens where a file name or an id belongs. The token's id is kept,
-//! because it is public and tells which token was meant.
+//! Errors quote the offending value, and users paste tokens where a file name or an id belongs. The token's
+//! id is kept, because it is public and identifies the token.
 
 use std::borrow::Cow;
 

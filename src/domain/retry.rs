@@ -1,31 +1,34 @@
-//! When a run that failed may try again.
+//! Retry policies and the calculation of retry delays.
 //!
-//! The machine computes the delay, so it must be the same on every replica: jitter is derived from ids, not drawn.
+//! The state machine computes the delay, so it must be the same on every replica. Jitter is therefore a hash
+//! of the run id and the retry number instead of a random number.
 
 use serde::{Deserialize, Serialize};
 
 use super::{FieldError, Millis, RunId};
 
-/// LTS's fixed delay.
+/// The default retry delay, as in LTS.
 const DELAY_DEFAULT: Millis = Millis::from_secs(30);
-/// The longest delay that a policy may ask for.
+/// The maximum delay of a retry policy.
 const DELAY_MAX: Millis = Millis::from_secs(30 * 24 * 3600);
-/// The most retries that a job may ask for.
+/// The maximum number of retries of a retry policy.
 const RETRIES_MAX: u32 = 10_000;
 
-/// How the delay grows with the retries. The order is the stored order: append only.
+/// How the delay grows with each retry. Variants are stored by position, so only append new ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Backoff {
-    /// Always the same delay (LTS: 30 s).
+    /// The same delay before every retry. The default policy uses 30 seconds, as LTS does.
     Fixed(Millis),
-    /// `initial`, doubled by each retry, at most `max`; then a part of it, `jitter_percent`, is taken off by chance.
+    /// Starts at `initial` and doubles with each retry, up to `max`. Jitter then shortens the delay by up to
+    /// `jitter_percent` percent.
     Exponential { initial: Millis, max: Millis, jitter_percent: u8 },
 }
 
-/// How often and when a run is tried again after LATER or EXCEPTION.
+/// How often and when a run is retried after `ExecuteLater` or `ExecuteException`. The default is no retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RetryPolicy {
-    /// LTS's `maxRetryTimes`: 0 means that the first execution is the only one.
+    /// The maximum number of retries, up to 10,000 (LTS: `maxRetryTimes`). With 0, a failed execution is not
+    /// retried.
     pub retries_max: u32,
     pub backoff: Backoff,
 }
@@ -37,7 +40,7 @@ impl Default for RetryPolicy {
 }
 
 impl RetryPolicy {
-    /// The delay before retry number `retry` (the first is 1) of `run`.
+    /// Returns the delay before retry number `retry` of `run`. The first retry has the number 1.
     pub fn delay(&self, run: RunId, retry: u32) -> Millis {
         match self.backoff {
             Backoff::Fixed(delay) => delay,
@@ -46,13 +49,13 @@ impl RetryPolicy {
                 let full = initial.get().saturating_mul(1 << doublings).min(max.get());
                 let jitter = u128::from(full) * u128::from(jitter_percent) / 100;
                 let off = u128::from(spread(run, retry)) * jitter / u128::from(u64::MAX);
-                Millis::new(full - u64::try_from(off).expect("at most the whole delay"))
+                Millis::new(full - u64::try_from(off).expect("jitter does not exceed the delay"))
             }
         }
     }
 
     /// # Errors
-    /// One violation for each field that is out of bounds.
+    /// Returns one error for each field that is out of range.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
         let mut wrong = Vec::new();
         if self.retries_max > RETRIES_MAX {
@@ -83,7 +86,7 @@ impl RetryPolicy {
     }
 }
 
-/// A number that looks random but is a function of the ids: splitmix64's finalizer (Steele, Lea and Flood, 2014).
+/// Hashes the run id and retry number with splitmix64's finalizer (Steele, Lea and Flood, 2014).
 fn spread(run: RunId, retry: u32) -> u64 {
     let mut x =
         run.job.as_u64() ^ run.number.rotate_left(40) ^ u64::from(retry).wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -132,7 +135,7 @@ mod tests {
     fn what_is_out_of_bounds_is_named() {
         let backoff =
             Backoff::Exponential { initial: Millis::new(5), max: Millis::new(1), jitter_percent: 0 };
-        let wrong = RetryPolicy { retries_max: 10_001, backoff }.check().expect_err("two fields are wrong");
+        let wrong = RetryPolicy { retries_max: 10_001, backoff }.check().expect_err("two fields are invalid");
         let wrong: Vec<String> = wrong.iter().map(ToString::to_string).collect();
         assert_eq!(
             wrong,

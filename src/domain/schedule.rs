@@ -1,10 +1,11 @@
-//! When a job runs: now, at a time, by a cron expression, or every so often.
+//! Job schedules: immediate, at a fixed time, by cron expression, or at a fixed interval.
 
 use serde::{Deserialize, Serialize};
 
 use super::{JobType, Millis, Timestamp};
 
-/// LTS's four job types with what each needs. The order is the stored order: append only.
+/// The schedule of a job, with one variant for each of LTS's job types. Variants are stored by position, so
+/// only append new ones.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Schedule {
     RealTime,
@@ -24,52 +25,56 @@ impl Schedule {
     }
 }
 
-/// A cron expression with its zone. `calendar` is the only one that understands the text.
+/// A cron expression and its time zone. Only the `calendar` module parses them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CronSchedule {
-    /// Quartz (6 or 7 fields), Vixie (5 fields), `@hourly` and its like, or `@every 90s`.
+    /// A Quartz expression (6 or 7 fields), a Vixie expression (5 fields), a shorthand such as `@hourly`, or
+    /// `@every 90s`.
     pub expression: String,
-    /// An IANA zone such as `Asia/Shanghai`; `UTC` unless told.
+    /// An IANA time zone such as `Asia/Shanghai`. The default is `UTC`.
     pub time_zone: String,
     pub dst: DstRule,
 }
 
-/// What happens to wall times that do not exist or exist twice. The order is the stored order: append only.
+/// How a cron job treats local times that a daylight saving time change skips (a gap) or repeats (an
+/// overlap). Variants are stored by position, so only append new ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum DstRule {
-    /// A daily time runs once every day (gap: shifted, overlap: first); a pattern through the hours ticks through both.
-    /// It is the latter if its hours are all 24, whatever its minutes.
+    /// The default. An expression that matches all 24 hours follows elapsed time through gaps and overlaps,
+    /// regardless of its minutes. Any other expression behaves as with `ShiftFirst`, so a daily job runs once
+    /// every day.
     #[default]
     Auto,
-    /// A time in the gap is skipped; in the overlap the second one counts. LTS's behaviour.
+    /// Skips a time in a gap and uses the second occurrence in an overlap. This is LTS's behaviour.
     SkipSecond,
-    /// A time in the gap is skipped; in the overlap the first one counts.
+    /// Skips a time in a gap and uses the first occurrence in an overlap.
     SkipFirst,
-    /// A time in the gap moves by its width; in the overlap the first one counts.
+    /// Delays a time in a gap by the length of the gap and uses the first occurrence in an overlap.
     ShiftFirst,
-    /// A time in the gap moves by its width; in the overlap both count.
+    /// Delays a time in a gap by the length of the gap and uses both occurrences in an overlap.
     ShiftBoth,
 }
 
-/// Every `interval`, on a grid from `first`.
+/// A fixed-rate schedule: the job is due at `first` and at every multiple of `interval` after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RepeatSchedule {
-    /// At least 1 ms.
+    /// The time between occurrences, at least 1 ms.
     pub interval: Millis,
-    /// How many instants in all; `None` repeats for ever (LTS: -1).
+    /// The total number of occurrences. `None` repeats indefinitely (LTS: -1).
     pub count: Option<u64>,
-    /// The first instant; `None` is the time of the submit.
+    /// The first scheduled time. `None` uses the time of the submit.
     pub first: Option<Timestamp>,
 }
 
-/// What happens to instants that ripen more than the job's `misfire_after` late. The order is stored: append only.
+/// How to treat occurrences that are more than the job's `misfire_after` late. Variants are stored by
+/// position, so only append new ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum MisfirePolicy {
-    /// The last missed instant runs once, late; the earlier ones are skipped.
+    /// Runs the last missed occurrence and skips the earlier ones. This is the default.
     #[default]
     RunOnceLate,
-    /// All missed instants are skipped.
+    /// Skips all missed occurrences.
     Skip,
-    /// The last `n` missed instants run, late; the earlier ones are skipped.
+    /// Runs the last `n` missed occurrences and skips the earlier ones. `n` is between 1 and 1,000.
     CatchUp(u32),
 }

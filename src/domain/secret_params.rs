@@ -1,11 +1,12 @@
-//! Params that nobody is shown but the TaskTracker that runs the job.
+//! Job params whose values are sent only to the TaskTracker that runs the job.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Whoever wants to see the values has to say so.
+/// Secret params of a job. `Debug` prints only their names; reading the values requires
+/// [`SecretParams::reveal`].
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SecretParams(BTreeMap<String, String>);
 
@@ -18,7 +19,7 @@ impl SecretParams {
         self.0.is_empty()
     }
 
-    /// For the one who runs the job.
+    /// Returns the params with their values, for the code that runs the job.
     pub fn reveal(&self) -> &BTreeMap<String, String> {
         &self.0
     }

@@ -1,7 +1,7 @@
 //! Finds the known name that a misspelled one probably means, for "did you mean" in error messages.
 
-/// The candidate that is closest to `name`, if it is close enough: one edit for every three letters. Case, `_` and `-` are
-/// ignored, so `nodeGroup` finds `node_group`.
+/// Returns the candidate that is closest to `name`, if it is within one edit for every three letters. Case,
+/// `_` and `-` are ignored, so `nodeGroup` finds `node_group`.
 pub fn nearest_name<T: AsRef<str>>(name: &str, candidates: impl IntoIterator<Item = T>) -> Option<T> {
     let letters = |text: &str| text.replace(['_', '-'], "").to_lowercase();
     let name = letters(name);

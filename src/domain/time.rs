@@ -1,7 +1,7 @@
-//! Instants and durations in whole milliseconds, and the only reader of the wall clock.
+//! Timestamps and durations in whole milliseconds, and the only code that reads the system clocks.
 //!
-//! Stored and sent times are UTC milliseconds; people see RFC 3339. The replicated machine never reads a clock: it gets
-//! its time with each entry.
+//! Times are stored and sent as UTC milliseconds and displayed in RFC 3339. The state machine never reads a
+//! clock: each log entry carries its time.
 
 use std::fmt;
 use std::ops::{Add, Sub};
@@ -10,22 +10,22 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-/// An instant in UTC, in milliseconds since 1970-01-01T00:00:00Z.
+/// A point in time, in milliseconds since 1970-01-01T00:00:00Z.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "u64")]
 pub struct Timestamp(u64);
 
-/// A length of time in whole milliseconds.
+/// A duration in whole milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Millis(u64);
 
 impl Timestamp {
     pub const ZERO: Timestamp = Timestamp(0);
-    /// 9999-12-30T22:00:00Z: the last instant that has a four-digit year in every zone.
+    /// 9999-12-30T22:00:00Z, the latest time that has a four-digit year in every time zone.
     pub const MAX: Timestamp = Timestamp(253_402_207_200_000);
 
-    /// The instant `ms` milliseconds after the epoch, at most [`Timestamp::MAX`].
+    /// Returns the time `ms` milliseconds after the epoch, clamped to [`Timestamp::MAX`].
     pub const fn from_millis(ms: u64) -> Timestamp {
         if ms > Timestamp::MAX.0 { Timestamp::MAX } else { Timestamp(ms) }
     }
@@ -34,7 +34,7 @@ impl Timestamp {
         self.0
     }
 
-    /// Whether there is an instant `span` later.
+    /// Returns whether `duration` can be added without exceeding [`Timestamp::MAX`].
     pub const fn has_after(self, span: Millis) -> bool {
         Timestamp::MAX.0.saturating_sub(self.0) >= span.0
     }
@@ -65,7 +65,7 @@ impl Millis {
     }
 }
 
-/// What is read from bytes is no later than what can be made, or it could not even be printed.
+/// Clamps deserialized values to [`Timestamp::MAX`], because a later time could not be formatted.
 impl From<u64> for Timestamp {
     fn from(ms: u64) -> Timestamp {
         Timestamp::from_millis(ms)
@@ -102,15 +102,15 @@ impl From<Duration> for Millis {
 impl fmt::Display for Timestamp {
     /// RFC 3339 in UTC with milliseconds: `2031-04-05T06:07:08.009Z`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ms = i64::try_from(self.0).expect("at most MAX, which fits");
-        let instant = jiff::Timestamp::from_millisecond(ms).expect("at most MAX, which jiff can hold");
+        let ms = i64::try_from(self.0).expect("Timestamp::MAX fits in an i64");
+        let instant = jiff::Timestamp::from_millisecond(ms).expect("Timestamp::MAX is within jiff's range");
         write!(f, "{instant:.3}")
     }
 }
 
 impl FromStr for Timestamp {
     type Err = String;
-    /// Reads RFC 3339 with any offset.
+    /// Parses RFC 3339 with any offset.
     fn from_str(text: &str) -> Result<Timestamp, String> {
         let instant: jiff::Timestamp = text
             .parse()
@@ -122,7 +122,7 @@ impl FromStr for Timestamp {
 }
 
 impl fmt::Display for Millis {
-    /// `250ms`, `1.5s`, `90s`.
+    /// Formats the duration as `250ms`, `1.5s` or `90s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.0 / 1000, self.0 % 1000) {
             (0, ms) => write!(f, "{ms}ms"),
@@ -134,9 +134,10 @@ impl fmt::Display for Millis {
 
 impl FromStr for Millis {
     type Err = String;
-    /// Reads `250ms`, `1.5s`, `90 s`, `5 min`, `1h30m`, `7d`, `2w`: each unit once, the greatest first.
+    /// Parses durations such as `250ms`, `1.5s`, `90 s`, `5 min`, `1h30m`, `7d` or `2w`. Each unit may appear
+    /// once, largest first.
     fn from_str(text: &str) -> Result<Millis, String> {
-        let wrong = || format!("{text:?} is not a span such as 250ms, 10s, 5m, 2h or 7d");
+        let wrong = || format!("{text:?} is not a duration such as 250ms, 10s, 5m, 2h or 7d");
         if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err(format!("{text:?} has no unit: write {text}s, {text}m or {text}h"));
         }
@@ -157,7 +158,7 @@ impl FromStr for Millis {
     }
 }
 
-/// How long a unit is. A month has no length, so `M` is none.
+/// Returns the length of a unit. Months vary in length, so `M` is not a unit.
 fn unit_ms(unit: &str) -> Option<u64> {
     Some(match unit {
         "ms" | "millis" | "milliseconds" => 1,
@@ -170,7 +171,7 @@ fn unit_ms(unit: &str) -> Option<u64> {
     })
 }
 
-/// `1.5` of a unit, exact to the millisecond.
+/// Converts a decimal number of units, such as `1.5`, to whole milliseconds without floating-point rounding.
 fn so_many(number: &str, unit_ms: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
     let digits = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
@@ -184,7 +185,7 @@ fn so_many(number: &str, unit_ms: u64) -> Option<u64> {
     Some(whole.saturating_mul(unit_ms).saturating_add(part))
 }
 
-/// Where the floors above get their time from; tests and the simulation bring their own.
+/// A source of time. Tests and the simulation provide their own implementations.
 pub trait Clock: Send + Sync + fmt::Debug {
     /// The wall clock, which may jump.
     fn wall(&self) -> Timestamp;
@@ -192,19 +193,19 @@ pub trait Clock: Send + Sync + fmt::Debug {
     fn monotonic(&self) -> Instant;
 }
 
-/// The clocks of this machine.
+/// The host's clocks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemClock;
 
 impl Clock for SystemClock {
-    #[expect(clippy::disallowed_methods, reason = "the one place that reads the wall clock")]
+    #[expect(clippy::disallowed_methods, reason = "only SystemClock may read the wall clock")]
     fn wall(&self) -> Timestamp {
         let since_epoch =
             std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         Timestamp::from_millis(Millis::from(since_epoch).get())
     }
 
-    #[expect(clippy::disallowed_methods, reason = "the one place that reads the monotonic clock")]
+    #[expect(clippy::disallowed_methods, reason = "only SystemClock may read the monotonic clock")]
     fn monotonic(&self) -> Instant {
         Instant::now()
     }
