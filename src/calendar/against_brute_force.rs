@@ -1,10 +1,10 @@
-//! The calendar against a scan of four years, minute by minute, in nine zones.
+//! Differential test of the calendar against a minute-by-minute scan of four years in nine time zones.
 //!
-//! The scan shares nothing with the calendar but the zone data: it looks at every minute that passes, asks jiff what the
-//! clock on the wall shows, and matches the fields by itself, reading the text anew. It is slow and plain on purpose.
+//! The scan shares only the time zone data with the calendar. It gets the local time of every minute from
+//! jiff and matches it with its own parser. It is deliberately slow and simple.
 //!
-//! `RAFTSMAN_SEED=7 cargo test against_brute_force` runs one seed again. Each run counts the rare things that it met and
-//! fails if it did not meet them.
+//! `RAFTSMAN_SEED=7 cargo test brute_force` replays one seed. Each run counts the rare cases that it covered
+//! and fails if there are too few.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,8 @@ use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 use super::PreparedCron;
 use crate::domain::{CronSchedule, DstRule, Millis, Timestamp};
 
-/// Where and from when on: gaps of an hour, half an hour, a day, at midnight; overlaps at midnight; none at all.
+/// The time zone and start of each scan. They cover gaps of an hour, half an hour and a day, gaps and
+/// overlaps at midnight, and zones without transitions.
 const SCANS: [(&str, &str); 9] = [
     ("UTC", "2097-01-01T00:00:00Z"),
     ("Asia/Kathmandu", "2024-01-01T00:00:00Z"),
@@ -33,7 +34,7 @@ const EXPRESSIONS_PER_SCAN: usize = 14;
 const RULES: [DstRule; 5] =
     [DstRule::Auto, DstRule::SkipSecond, DstRule::SkipFirst, DstRule::ShiftFirst, DstRule::ShiftBoth];
 
-/// The rare things that a run must meet.
+/// Counts of the rare cases that a run must cover.
 #[derive(Debug, Default)]
 struct Met {
     gap: u64,
@@ -60,15 +61,15 @@ impl Met {
             ("both days restricted", self.both_days, 3),
             ("special days", self.special_day, 20),
             ("wrapped ranges", self.wrapped, 10),
-            ("instants", self.instants, 100_000),
+            ("occurrences", self.instants, 100_000),
         ] {
-            assert!(count >= least, "met only {count} {what}: {self:?}");
+            assert!(count >= least, "covered only {count} {what}: {self:?}");
         }
-        assert!(self.quiet < 30, "too many expressions fired in none of four years: {self:?}");
+        assert!(self.quiet < 30, "too many expressions never fired in four years: {self:?}");
     }
 }
 
-/// SplitMix64: the seed is all of its state.
+/// A SplitMix64 random number generator.
 struct Dice(u64);
 
 impl Dice {
@@ -84,17 +85,16 @@ impl Dice {
     }
 }
 
-// -- the scan ---------------------------------------------------------------------------------------------------------
+// -- The reference scan --
 
-/// One minute as it passed, and what the clock showed at its start. Every offset since 1970 that is scanned here is a
-/// whole number of minutes.
+/// One elapsed minute and the local time at its start. All offsets in the scanned periods are whole minutes.
 #[derive(Clone, Copy)]
 struct Shown {
     at: i64,
     wall: i64,
 }
 
-/// Minutes of the wall clock that never were, with the instant that the old offset gives them.
+/// A local minute that a gap skipped, with the UTC time that it has under the previous offset.
 #[derive(Clone, Copy)]
 struct Missing {
     shifted: i64,
@@ -107,7 +107,7 @@ struct Scan {
     until: i64,
     shown: Vec<Shown>,
     missing: Vec<Missing>,
-    /// Wall minutes that were shown twice.
+    /// The local minutes that occurred twice.
     twice: BTreeSet<i64>,
 }
 
@@ -116,7 +116,7 @@ fn scan(name: &'static str, from: &str) -> Scan {
     let from = from.parse::<Instant>().unwrap().as_second();
     let until = from + SCAN_DAYS * 86_400;
     let mut scan = Scan { zone: name, from, until, shown: vec![], missing: vec![], twice: BTreeSet::new() };
-    // A day more at each end: what it throws into the four years is counted, itself it is not.
+    // Scan two extra days at each end, because a shift can move a time from there into the four years.
     for at in (from - 2 * 86_400..until + 2 * 86_400).step_by(60) {
         let wall = at + offset(&zone, at);
         if let Some(last) = scan.shown.last().copied() {
@@ -135,7 +135,8 @@ fn offset(zone: &TimeZone, second: i64) -> i64 {
     i64::from(zone.to_offset(Instant::from_second(second).unwrap()).seconds())
 }
 
-/// What a rule says, told again in its own words.
+/// An independent definition of the DST rules. Returns whether times in a gap are shifted, and whether each
+/// pass of an overlap fires.
 fn shifts_and_pass(rule: DstRule, every_hour: bool) -> (bool, [bool; 2]) {
     match rule {
         DstRule::Auto if every_hour => (false, [true, true]),
@@ -147,7 +148,7 @@ fn shifts_and_pass(rule: DstRule, every_hour: bool) -> (bool, [bool; 2]) {
 }
 
 impl Scan {
-    /// All firing seconds, ascending.
+    /// Returns all seconds at which the expression fires, in ascending order.
     fn fires(&self, plain: &Plain, rule: DstRule, met: &mut Met) -> Vec<i64> {
         let (shifts, passes) = shifts_and_pass(rule, plain.every_hour);
         let mut seen = BTreeMap::new();
@@ -186,7 +187,7 @@ impl Scan {
     }
 }
 
-// -- an expression, read plainly --------------------------------------------------------------------------------------
+// -- The reference parser --
 
 struct Plain {
     seconds: BTreeSet<i64>,
@@ -279,7 +280,8 @@ impl Plain {
     }
 }
 
-/// `*`, `*/n`, `a/n`, `a-b`, `a-b/n`, `a` and lists of them, wrapping.
+/// Returns whether `value` matches a list of `*`, `*/n`, `a/n`, `a-b`, `a-b/n` or `a`. Ranges may wrap
+/// around.
 fn takes(text: &str, value: i64, low: i64, high: i64, names: &[&str]) -> bool {
     let number = |text: &str| {
         let named = names.iter().position(|name| *name == text).map(|index| index as i64 + low);
@@ -316,7 +318,7 @@ fn takes_day_of_month(item: &str, date: Date) -> bool {
     if !near {
         return day == wanted;
     }
-    // The nearest working day of the month: try further and further away.
+    // Find the nearest Monday to Friday in the month by trying increasing distances.
     let works = |day: i64| {
         let date =
             (1..=last).contains(&day).then(|| Date::new(date.year(), date.month(), day as i8).unwrap());
@@ -330,9 +332,9 @@ fn civil(wall: i64) -> DateTime {
     Offset::UTC.to_datetime(Instant::from_second(wall).unwrap())
 }
 
-// -- random expressions -----------------------------------------------------------------------------------------------
+// -- Random expressions --
 
-/// An expression that likes the hours in which clocks change.
+/// Generates an expression that is biased towards the hours of DST transitions.
 fn expression(dice: &mut Dice) -> String {
     let minute =
         dice.pick(&["0", "30", "15", "45", "0/30", "*/20", "10,50", "5-59/27", "50-10/10", "59", "*"]);
@@ -382,7 +384,8 @@ fn days(dice: &mut Dice) -> (&'static str, &'static str) {
     }
 }
 
-/// Five fields take either of two restricted days and have no lone `L`.
+/// Adapts the day fields to the five-field dialect, which may restrict both of them and has no bare `L`
+/// weekday.
 fn vixie_days(dice: &mut Dice, day: &'static str, weekday: &'static str) -> (&'static str, &'static str) {
     if dice.roll(3) == 0 {
         return (
@@ -399,7 +402,7 @@ fn vixie_days(dice: &mut Dice, day: &'static str, weekday: &'static str) -> (&'s
     (day, renumbered)
 }
 
-// -- the comparison ---------------------------------------------------------------------------------------------------
+// -- The comparison --
 
 fn timestamp(second: i64) -> Timestamp {
     Timestamp::from_millis(second as u64 * 1000)
@@ -419,7 +422,7 @@ fn compare(scan: &Scan, text: &str, rule: DstRule, dice: &mut Dice, met: &mut Me
     let (after, until) = (just_before(scan.from), just_before(scan.until));
     let mut found = cron.instants(after);
     for second in &expected {
-        assert_eq!(found.next(), Some(timestamp(*second)), "{case}: a scan says {}", timestamp(*second));
+        assert_eq!(found.next(), Some(timestamp(*second)), "{case}: the scan expects {}", timestamp(*second));
     }
     let beyond = found.next();
     assert!(beyond.is_none_or(|beyond| beyond > until), "{case}: {beyond:?} is not in the scan");
@@ -431,7 +434,7 @@ fn compare(scan: &Scan, text: &str, rule: DstRule, dice: &mut Dice, met: &mut Me
     }
 }
 
-/// From any second on: as a planner would ask.
+/// Compares the results from a random starting time, as the planner would request them.
 fn compare_from(scan: &Scan, cron: &PreparedCron, expected: &[i64], dice: &mut Dice, case: &str) {
     let length = (scan.until - scan.from) as u64;
     let near_a_change = |dice: &mut Dice| {
@@ -491,7 +494,7 @@ fn random_expressions_fire_as_a_scan_of_four_years_says() {
     met.check();
 }
 
-/// The expressions that people write, under each rule, where it is hardest.
+/// Tests common expressions under every DST rule in the zones with the most difficult transitions.
 #[test]
 fn common_expressions_fire_as_a_scan_says_under_every_rule() {
     let (mut dice, mut met) = (Dice(1), Met::default());
@@ -508,7 +511,7 @@ fn common_expressions_fire_as_a_scan_says_under_every_rule() {
     assert!(met.gap > 100 && met.overlap > 100 && met.shifted_onto_regular > 10, "{met:?}");
 }
 
-/// Pieces of expressions in any order, or an expression with one character changed.
+/// Generates random fragments of expressions, or a valid expression with one character changed.
 fn text(dice: &mut Dice) -> String {
     let pieces = [
         "0", "5", "31", "60", "2026", "9999", "*", "?", "/", "-", ",", "L", "W", "#", " ", " ", " ", " ",
@@ -523,7 +526,7 @@ fn text(dice: &mut Dice) -> String {
     changed.into_iter().collect()
 }
 
-/// No panic, no search without end.
+/// Random input must not cause a panic or an endless search.
 #[test]
 fn random_text_is_refused_or_understood() {
     let seed = seed();

@@ -1,7 +1,8 @@
-//! The text of a cron expression, taken apart.
+//! Parses the text of a cron expression.
 //!
-//! Three forms: fields (Quartz's six or seven, Vixie's five), an alias such as `@daily`, and `@every 90s`. The form tells
-//! the dialect; letters do not, since `JUL` and `WED` hold an `L` and a `W`. Case does not matter.
+//! There are three forms: fields (six or seven for Quartz, five for Vixie), an alias such as `@daily`, and
+//! `@every 90s`. The number of fields determines the dialect. Letters cannot, because `JUL` and `WED` contain
+//! an `L` and a `W`. Parsing is case-insensitive.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,12 +13,12 @@ use super::wall::Wall;
 use crate::domain::limits::{EXPRESSION_BYTES_MAX, SPAN_MS_MAX};
 use crate::domain::{FieldError, Millis};
 
-/// The shortest `@every`.
+/// The shortest interval of `@every`.
 pub const EVERY_MIN: Millis = Millis::from_secs(1);
-/// The longest `@every`: ten years.
+/// The longest interval of `@every`: ten years.
 pub const EVERY_MAX: Millis = Millis::new(SPAN_MS_MAX);
 
-/// An alias and the five fields that it stands for.
+/// Each alias with its equivalent five-field expression.
 pub(super) const ALIASES: [(&str, &str); 7] = [
     ("@YEARLY", "0 0 1 1 *"),
     ("@ANNUALLY", "0 0 1 1 *"),
@@ -28,27 +29,28 @@ pub(super) const ALIASES: [(&str, &str); 7] = [
     ("@HOURLY", "0 * * * *"),
 ];
 
-/// A cron expression that can be understood. Whether it ever fires is another question: `PreparedCron::check_fires`.
+/// A syntactically valid cron expression. `PreparedCron::check_fires` checks whether it ever fires.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CronExpression {
     text: String,
     pub(super) form: Form,
 }
 
-/// What an expression says.
+/// The parsed form of an expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Form {
-    /// Times that the wall clock shows.
+    /// A pattern of local times.
     Wall(Box<(Fields, Wall)>),
-    /// A steady beat, whatever the wall clock shows.
+    /// A fixed interval that is independent of local time.
     Every(Millis),
 }
 
 impl CronExpression {
-    /// Reads Quartz (6 or 7 fields), Vixie (5 fields), `@daily` and its like, or `@every 1h30m`.
+    /// Parses a Quartz expression (6 or 7 fields), a Vixie expression (5 fields), an alias such as `@daily`,
+    /// or `@every 1h30m`.
     ///
     /// # Errors
-    /// One [`FieldError`] for `cron.expression` that says what is wrong and what would be right.
+    /// Returns a [`FieldError`] for `cron.expression` that describes the problem and the fix.
     pub fn parse(text: &str) -> Result<CronExpression, FieldError> {
         let text = text.trim();
         match read(text) {
@@ -57,7 +59,7 @@ impl CronExpression {
         }
     }
 
-    /// As it was written, without the space around it.
+    /// Returns the original text without surrounding whitespace.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -87,7 +89,7 @@ fn read(text: &str) -> Result<Form, String> {
     match upper.strip_prefix('@') {
         Some(_) => read_alias(&upper),
         None if upper.starts_with("TZ=") || upper.starts_with("CRON_TZ=") => {
-            Err("has a zone in front; give it as the time zone of the cron instead".into())
+            Err("starts with a time zone; set the job's time zone instead".into())
         }
         None => read_fields(&upper),
     }
@@ -104,26 +106,27 @@ fn read_alias(upper: &str) -> Result<Form, String> {
     match upper {
         "@REBOOT" => Err("is @reboot, but a cluster does not reboot; submit a real time job instead".into()),
         _ => Err(format!(
-            "has the unknown alias {shown:?}; known are @yearly, @annually, @monthly, @weekly, @daily, @midnight, \
-             @hourly and @every with a time such as 90s"
+            "has the unknown alias {shown:?}; the aliases are @yearly, @annually, @monthly, @weekly, @daily, @midnight, \
+             @hourly and @every with an interval such as 90s"
         )),
     }
 }
 
-/// `90s`, `5m`, `1h30m`, `2d`.
+/// Parses the interval of `@every`, such as `90s`, `5m`, `1h30m` or `2d`.
 fn read_every(span: &str) -> Result<Form, String> {
     let seconds = seconds_of(span).ok_or_else(|| {
         format!(
-            "has the time {:?} after @every; write whole numbers with d, h, m or s, such as 90s or 1h30m",
+            "has the invalid interval {:?} after @every; write whole numbers with d, h, m or \
+             s, such as 90s or 1h30m",
             span.to_ascii_lowercase()
         )
     })?;
     let every = Millis::from_secs(seconds);
     if every < EVERY_MIN {
-        return Err("has a time under 1s after @every; at least 1s is allowed".into());
+        return Err("has an @every interval under 1s; the minimum is 1s".into());
     }
     if every > EVERY_MAX {
-        return Err("has a time over ten years after @every; at most 3660d is allowed".into());
+        return Err("has an @every interval over ten years; the maximum is 3660d".into());
     }
     Ok(Form::Every(every))
 }
@@ -173,7 +176,8 @@ fn wrong_count(count: usize) -> String {
     match count {
         0 => "is empty; write for example \"0 0/5 * * * ?\"".into(),
         _ => format!(
-            "has {count} field{}; write 5 (minute hour day-of-month month weekday), 6 (second in front) or 7 (year behind)",
+            "has {count} field{}; write 5 (minute hour day-of-month month weekday), 6 (second \
+             first) or 7 (year last)",
             if count == 1 { "" } else { "s" }
         ),
     }
@@ -193,7 +197,8 @@ fn fields_of(dialect: Dialect, texts: [&str; 7]) -> Result<Fields, String> {
     })
 }
 
-/// `cron` would mean both, croner either, Quartz refuses; so do we.
+/// Rejects an expression that restricts both day fields, as Quartz does. The `cron` crate would require both
+/// to match and croner either.
 fn check_quartz_days(fields: &Fields) -> Result<(), String> {
     if fields.day_of_month.is_any || fields.weekday.is_any {
         return Ok(());
@@ -202,7 +207,8 @@ fn check_quartz_days(fields: &Fields) -> Result<(), String> {
         .into())
 }
 
-/// With five fields either of two restricted days matches. Whether `*/2` restricts is where the crons differ.
+/// With five fields, a day matches if either restricted day field matches. Implementations disagree on
+/// whether `*/2` counts as a restriction, so that case is rejected.
 fn check_vixie_days(fields: &Fields) -> Result<(), String> {
     let (day_of_month, weekday) = (&fields.day_of_month, &fields.weekday);
     if day_of_month.is_any || weekday.is_any {
@@ -226,13 +232,13 @@ mod tests {
     use super::*;
 
     fn problem(text: &str) -> String {
-        CronExpression::parse(text).expect_err("must be refused").problem
+        CronExpression::parse(text).expect_err("the expression must be rejected").problem
     }
 
     fn wall(text: &str) -> Wall {
         match CronExpression::parse(text).unwrap().form {
             Form::Wall(both) => both.1,
-            Form::Every(_) => panic!("{text} is a beat"),
+            Form::Every(_) => panic!("{text} is an interval"),
         }
     }
 
@@ -297,7 +303,7 @@ mod tests {
 
     #[test]
     fn both_parsers_agree_on_what_both_read() {
-        // croner reads the list because of its L, cron the same list without.
+        // croner parses the first expression because of its `L`.
         assert_eq!(wall("0 0 9 L * ?").days, wall("0 0 9 L-0 * ?").days);
         assert_eq!(wall("0 0/7 9-17 ? 1-6 2-6 2098-2100").days, wall("0 0/7 9-17 ? 1-6 2-6 2098-2101").days);
         assert_eq!(
@@ -316,17 +322,17 @@ mod tests {
         for text in ["", "s", "5", "1.5h", "-5s", "90S 3", "500ms", "99999999999999999999s", "5µ"] {
             assert!(problem(&format!("@every {text}")).contains("@every"), "{text}");
         }
-        assert_eq!(problem("@every 0s"), "has a time under 1s after @every; at least 1s is allowed");
+        assert_eq!(problem("@every 0s"), "has an @every interval under 1s; the minimum is 1s");
         assert_eq!(
             problem("@every 4000d"),
-            "has a time over ten years after @every; at most 3660d is allowed"
+            "has an @every interval over ten years; the maximum is 3660d"
         );
     }
 
     #[test]
     fn a_refusal_says_what_would_be_right() {
         let fields =
-            "write 5 (minute hour day-of-month month weekday), 6 (second in front) or 7 (year behind)";
+            "write 5 (minute hour day-of-month month weekday), 6 (second first) or 7 (year last)";
         assert_eq!(problem(""), "is empty; write for example \"0 0/5 * * * ?\"");
         assert_eq!(problem("* * * *"), format!("has 4 fields; {fields}"));
         assert_eq!(problem("hello"), format!("has 1 field; {fields}"));
@@ -338,8 +344,8 @@ mod tests {
         assert!(problem("0 0 */2 * MON").contains("write a range such as 1-31/2"));
         assert!(problem("0 0 L-2 * MON").contains("one of them must be *"));
         assert!(problem("@reboot").contains("submit a real time job instead"));
-        assert!(problem("@fortnightly").contains("\"@fortnightly\"; known are @yearly"));
-        assert!(problem("CRON_TZ=UTC 0 0 * * *").contains("as the time zone of the cron"));
+        assert!(problem("@fortnightly").contains("\"@fortnightly\"; the aliases are @yearly"));
+        assert!(problem("CRON_TZ=UTC 0 0 * * *").contains("set the job's time zone"));
         assert_eq!(problem(&"x".repeat(257)), "has 257 bytes; at most 256 are allowed");
         assert_eq!(problem("0 0\n* * *"), "contains '\\n'; write it on one line");
         assert_eq!(problem("0 0 25 * * ?"), "hour \"25\" has \"25\", which is not 0 to 23");

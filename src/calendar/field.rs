@@ -1,20 +1,21 @@
-//! One field of an expression: checked, and rewritten into what the parsers read.
+//! Validates one field of a cron expression and rewrites it into syntax that the parser crates accept.
 //!
-//! Names become numbers, a range that wraps (`FRI-MON`, `22-2`) becomes its values, an open step (`5/15`) gets its end, a
-//! weekday `L` becomes Saturday as in Quartz. Each refusal says what would be right. What values a rewritten field takes
-//! is left to `cron` and `croner` (`parsers`); only a day counted from the end (`L-2`), which neither reads, is kept aside.
+//! Names become numbers, a wrapping range (`FRI-MON`, `22-2`) becomes a list, an open step (`5/15`) gets an
+//! end, and a bare `L` weekday becomes Saturday as in Quartz. Every error suggests a fix. The `cron` and
+//! `croner` crates then evaluate the rewritten field (see `parsers`), except for days counted from the end of
+//! the month (`L-2`), which neither supports.
 
 /// The first year that an expression may list.
 pub const YEAR_MIN: u16 = 1970;
-/// The last year that an expression may list; croner's limit.
+/// The last year that an expression may list, which is croner's limit.
 pub const YEAR_MAX: u16 = 5000;
 
-/// Who wrote the expression; they number the weekdays differently.
+/// The dialect of an expression. The dialects number the weekdays differently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dialect {
-    /// Six or seven fields, from the second; weekdays 1 (Sunday) to 7; LTS's.
+    /// Six or seven fields, starting with the second, as in LTS. Weekdays are 1 (Sunday) to 7.
     Quartz,
-    /// Five fields, from the minute; weekdays 0 (Sunday) to 6, and 7 is Sunday too.
+    /// Five fields, starting with the minute. Weekdays are 0 (Sunday) to 6, and 7 is also Sunday.
     Vixie,
 }
 
@@ -46,7 +47,7 @@ impl Unit {
         }
     }
 
-    /// The least and the greatest value.
+    /// Returns the minimum and maximum value.
     fn bounds(self) -> (u16, u16) {
         match self {
             Unit::Second | Unit::Minute => (0, 59),
@@ -59,7 +60,7 @@ impl Unit {
         }
     }
 
-    /// What may be written, for refusals.
+    /// Describes the valid values, for error messages.
     fn allowed(self) -> &'static str {
         match self {
             Unit::Second | Unit::Minute => "0 to 59",
@@ -88,7 +89,8 @@ impl Unit {
 /// A day that depends on the month.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SpecialDay {
-    /// `L`, `L-3`, `LW`, `L-3W`: so many days before the last; with `W` the nearest Monday to Friday in the month.
+    /// `L`, `L-3`, `LW` or `L-3W`: `back` days before the last day. With `W`, the nearest Monday to Friday in
+    /// the same month.
     FromEnd { back: u16, weekday: bool },
     /// `15W`: the Monday to Friday that is nearest to the 15th and in the same month.
     NearestWeekday(u16),
@@ -99,26 +101,27 @@ pub(super) enum SpecialDay {
 }
 
 impl SpecialDay {
-    /// True if neither parser reads it.
+    /// Returns whether neither parser crate supports this day, so that the calendar must evaluate it itself.
     pub(super) fn is_ours(self) -> bool {
         matches!(self, SpecialDay::FromEnd { back: 1.., .. })
     }
 }
 
-/// A field that was found right.
+/// A validated field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Field {
-    /// What the parsers are given. Empty if all of the field is ours.
+    /// The text for the parser crates. It is empty if they support none of the field's items.
     pub(super) rewritten: String,
     pub(super) specials: Vec<SpecialDay>,
-    /// `*` or `?`: takes any value, and leaves the choice of days to the other day field.
+    /// Whether the field is `*` or `?`. It then matches any value, and the other day field alone selects the
+    /// days.
     pub(super) is_any: bool,
-    /// Begins with a star, as in `*/2`.
+    /// Whether the field starts with a star, as in `*/2`.
     pub(super) is_starred: bool,
 }
 
 impl Field {
-    /// Reads one field; `text` is in upper case. The error is a lower-case fragment that names the field.
+    /// Parses one field from upper-case `text`. The error is a lower-case phrase that names the field.
     pub(super) fn parse(unit: Unit, text: &str) -> Result<Field, String> {
         Field::read(unit, text).map_err(|problem| format!("{} {text:?} {problem}", unit.name()))
     }
@@ -134,7 +137,7 @@ impl Field {
         if text.split(',').any(str::is_empty) {
             let full: Vec<&str> = text.split(',').filter(|item| !item.is_empty()).collect();
             return Err(format!(
-                "has an empty place beside a comma; write {}",
+                "has an empty list item; write {}",
                 if full.is_empty() { "*".into() } else { full.join(",") }
             ));
         }
@@ -159,17 +162,18 @@ impl Field {
     }
 }
 
-/// croner reads `L,LW` as `LW` alone.
+/// Rejects `L,LW`, because croner would treat it as `LW` alone.
 fn refuse_both_ends(specials: &[SpecialDay]) -> Result<(), String> {
     let last_day = specials.contains(&SpecialDay::FromEnd { back: 0, weekday: false });
     let last_weekday = specials.contains(&SpecialDay::FromEnd { back: 0, weekday: true });
     if last_day && last_weekday {
-        return Err("has both L and LW; make two jobs of it".into());
+        return Err("has both L and LW; use a separate job for each".into());
     }
     Ok(())
 }
 
-/// `L`, `W` and `#`, told from names such as `JUL` and `WED` by what is left without them.
+/// Parses an item with `L`, `W` or `#`. Returns `None` for other items, including names such as `JUL` and
+/// `WED`.
 fn special(unit: Unit, item: &str) -> Result<Option<SpecialDay>, String> {
     match unit {
         Unit::DayOfMonth => special_day_of_month(item),
@@ -213,7 +217,7 @@ fn special_weekday(unit: Unit, dialect: Dialect, item: &str) -> Result<Option<Sp
         return match number(nth).filter(|nth| (1..=5).contains(nth)) {
             Some(nth) => Ok(Some(SpecialDay::Nth(weekday, nth))),
             None => {
-                Err("has a # without a number from 1 to 5 behind it, as in FRI#3 for the third Friday".into())
+                Err("has a # without a number from 1 to 5 after it, as in FRI#3 for the third Friday".into())
             }
         };
     }
@@ -234,7 +238,7 @@ fn rewrite_special(unit: Unit, day: SpecialDay) -> String {
     }
 }
 
-/// `*/5`, `5`, `1-5`, `1-5/2`, `5/15` and what wraps.
+/// Rewrites an ordinary item: `*/5`, `5`, `1-5`, `1-5/2`, `5/15` or a wrapping range.
 fn plain(unit: Unit, item: &str) -> Result<String, String> {
     if item == "*" {
         return Err("has a * in a list; write only *".into());
@@ -250,7 +254,7 @@ fn plain(unit: Unit, item: &str) -> Result<String, String> {
     let (from, to) = match (range, range.split_once('-')) {
         ("*", _) => (low, high),
         ("", _) if step.is_some() && unit != Unit::Weekday(Dialect::Vixie) => (low, high),
-        // Sunday to Sunday again: 7 is read as 0, but here it means the whole week.
+        // 7 normally parses as 0 (Sunday), but this range means the whole week.
         ("0-7" | "SUN-7", _) if unit == Unit::Weekday(Dialect::Vixie) => (low, high),
         (_, Some((from, to))) => (value(unit, from)?, value(unit, to)?),
         (_, None) if step.is_none() => return value(unit, range).map(|value| value.to_string()),
@@ -260,7 +264,7 @@ fn plain(unit: Unit, item: &str) -> Result<String, String> {
         .unwrap_or_else(|| values(unit, from, to, step.unwrap_or(1))))
 }
 
-/// A range that the parsers read as it is; `None` if it wraps.
+/// Formats a range for the parser crates. Returns `None` if it wraps around.
 fn rewrite_range(unit: Unit, from: u16, to: u16, step: u16) -> Result<Option<String>, String> {
     match (from <= to, step) {
         (true, 1) => Ok(Some(format!("{from}-{to}"))),
@@ -270,7 +274,7 @@ fn rewrite_range(unit: Unit, from: u16, to: u16, step: u16) -> Result<Option<Str
     }
 }
 
-/// The values of a range that goes over the end, as a list.
+/// Expands a wrapping range into a list.
 fn values(unit: Unit, from: u16, to: u16, step: u16) -> String {
     let (low, high) = unit.bounds();
     let count = high - low + 1;
@@ -292,7 +296,7 @@ fn step_of(unit: Unit, text: &str) -> Result<u16, String> {
     }
 }
 
-/// What a step that is longer than its field was meant for.
+/// Suggests `@every` for a step that exceeds the range of its field.
 fn beat(unit: Unit, step: u16) -> String {
     let (anew, units, letter) = match unit {
         Unit::Second => ("minute", "seconds", 's'),
@@ -301,10 +305,10 @@ fn beat(unit: Unit, step: u16) -> String {
         Unit::DayOfMonth => ("month", "days", 'd'),
         Unit::Month | Unit::Weekday(_) | Unit::Year => return String::new(),
     };
-    format!(" and begins anew each {anew}; for a beat of {step} {units} write @every {step}{letter}")
+    format!(" and restarts each {anew}; for an interval of {step} {units} write @every {step}{letter}")
 }
 
-/// A number or a name.
+/// Parses a number or a name.
 fn value(unit: Unit, text: &str) -> Result<u16, String> {
     let (low, high) = unit.bounds();
     let named =
@@ -317,7 +321,7 @@ fn value(unit: Unit, text: &str) -> Result<u16, String> {
         Some(value) if (low..=high).contains(&value) => Ok(value),
         Some(24) if unit == Unit::Hour => Err("has 24, and the hours are 0 to 23; midnight is 0".into()),
         None if text.starts_with('H') => {
-            Err(format!("has {text:?}, by which Jenkins chooses a value; choose a value, {}", unit.allowed()))
+            Err(format!("has {text:?}, which is Jenkins' hash syntax and is not supported; choose a value, {}", unit.allowed()))
         }
         Some(_) | None => Err(format!("has {text:?}, which is not {}", unit.allowed())),
     }
@@ -371,7 +375,8 @@ mod tests {
             (
                 Unit::Hour,
                 "*/25",
-                "hour \"*/25\" has the step \"25\"; a step is 1 to 24 and begins anew each day; for a beat of 25 hours write @every 25h",
+                "hour \"*/25\" has the step \"25\"; a step is 1 to 24 and restarts each day; \
+                 for an interval of 25 hours write @every 25h",
             ),
             (Unit::Hour, "*/0", "hour \"*/0\" has the step \"0\"; a step is 1 to 24"),
             (
@@ -379,7 +384,7 @@ mod tests {
                 "?",
                 "hour \"?\" has a ?, which may only stand alone as day of month or weekday; use *",
             ),
-            (Unit::Hour, "1,,2", "hour \"1,,2\" has an empty place beside a comma; write 1,2"),
+            (Unit::Hour, "1,,2", "hour \"1,,2\" has an empty list item; write 1,2"),
             (Unit::Month, "JULY", "month \"JULY\" has \"JULY\", which is not 1 to 12 or JAN to DEC"),
             (Unit::DayOfMonth, "L-31", "day of month \"L-31\" is not L, LW or L-n with n from 0 to 30"),
             (
@@ -387,12 +392,13 @@ mod tests {
                 "W",
                 "day of month \"W\" has a W without one day from 1 to 31 before it, as in 15W or LW",
             ),
-            (Unit::DayOfMonth, "L,LW", "day of month \"L,LW\" has both L and LW; make two jobs of it"),
+            (Unit::DayOfMonth, "L,LW", "day of month \"L,LW\" has both L and LW; use a separate job for each"),
             (QUARTZ, "0", "weekday \"0\" has \"0\", which is not 1 (Sunday) to 7 or SUN to SAT, 6L or 6#3"),
             (
                 QUARTZ,
                 "6#6",
-                "weekday \"6#6\" has a # without a number from 1 to 5 behind it, as in FRI#3 for the third Friday",
+                "weekday \"6#6\" has a # without a number from 1 to 5 after it, as in FRI#3 \
+                 for the third Friday",
             ),
             (
                 VIXIE,

@@ -1,14 +1,15 @@
-//! Whatever stands in a cron field: an error, or a schedule whose instants ascend, are counted right and cost little.
+//! Fuzz target for cron expressions. Any input must either be rejected or yield a schedule whose occurrences
+//! ascend, are counted correctly and are cheap to compute.
 
 use super::PreparedCron;
 use crate::domain::{CronSchedule, DstRule, Millis, Timestamp};
 
-/// Instants that one expression is asked for.
+/// The number of occurrences computed per expression.
 const INSTANTS: usize = 64;
-/// Where the counting and the walking are compared.
+/// The number of days in the long range that is counted.
 const COUNTED: u64 = 1000;
 
-/// The rule for clock changes, the time to begin at, then `zone|expression`.
+/// The input is one byte for the DST rule, eight bytes for the start time, and then `zone|expression`.
 pub(crate) fn cron(data: &[u8]) {
     let Some((head, text)) = data.split_first_chunk::<9>() else { return };
     let Ok(text) = std::str::from_utf8(text) else { return };
@@ -19,14 +20,14 @@ pub(crate) fn cron(data: &[u8]) {
     let schedule = CronSchedule { expression: expression.into(), time_zone: zone.into(), dst };
     let Ok(cron) = PreparedCron::new(&schedule) else { return };
     let [_, time @ ..] = *head;
-    // Even so of times beyond the last one: they are that one.
+    // Allow times slightly beyond the maximum, which are clamped to it.
     let now = Timestamp::from_millis(u64::from_le_bytes(time) % (Timestamp::MAX.as_millis() + 1000));
     walk(&cron.anchored_at(now), now);
 }
 
 fn walk(cron: &PreparedCron, now: Timestamp) {
     let instants = cron.next_after(now, INSTANTS);
-    assert_eq!(cron.check_fires(now).is_ok(), !instants.is_empty(), "whether it fires");
+    assert_eq!(cron.check_fires(now).is_ok(), !instants.is_empty(), "check_fires must agree with next_after");
     assert!(instants.first().is_none_or(|first| *first > now), "{now}: {instants:?}");
     assert!(instants.is_sorted_by(|one, next| one < next), "{instants:?}");
     let _ = cron.words();

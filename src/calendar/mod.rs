@@ -1,17 +1,18 @@
-//! When a cron fires: expressions, zones, clock changes.
+//! Computes when cron jobs fire: expressions, time zones and daylight saving time (DST).
 //!
-//! Pure: no clock is read, nothing waits, the same input gives the same instants on every node of one version. The zone
-//! data is the one that is compiled in, whatever the system has. The machine never comes here: the leader computes
-//! instants and a command carries them.
+//! This module is pure. It reads no clock and uses only the compiled-in time zone data, so the same input
+//! gives the same times on every node of one version. The state machine never calls it: the leader computes
+//! the scheduled times and proposes them in a command.
 //!
-//! The way of an expression: `expression` takes the text apart, `field` checks each field and rewrites what neither
-//! crate reads, `parsers` lets `cron` or else `croner` read it, `wall` walks the resulting [wall clock](wall::Wall) as if
-//! in UTC, `zone` tells where the clocks change, and [`PreparedCron`] joins the two into instants.
+//! `expression` splits the text, `field` validates and rewrites each field, and `parsers` passes the result
+//! to the `cron` or `croner` crate. `wall` searches the resulting [pattern of local times](wall::Wall),
+//! `zone` finds the offset transitions, and [`PreparedCron`] combines the two into UTC times.
 //!
-//! What somebody submits goes through [`typed`] first, which spells it as it is stored; what is stored is read as it is.
+//! User input first goes through [`normalize_schedule`], which converts it to the stored spelling. Stored
+//! expressions are parsed unchanged.
 //!
-//! Not here: when a missed instant still runs (`machine`), how far ahead is planned (`dispatch::planner`), the grid of a
-//! repeat job (`machine`). Why it is done so: `docs/decisions/cron-dialects.md`.
+//! Misfires and repeat jobs are handled in `machine`, and the planning horizon in `dispatch::planner`. See
+//! `docs/decisions/cron-dialects.md` for the rationale.
 
 mod expression;
 mod field;

@@ -1,7 +1,8 @@
-//! Lets the `cron` crate read an expression, and `croner` what `cron` cannot.
+//! Evaluates an expression with the `cron` crate, or with `croner` if `cron` does not support it.
 //!
-//! Both only say which wall times match; their own walks and zone rules are not used, since each does something else at a
-//! change of the clocks. The fields come checked and rewritten from `field`.
+//! The crates only determine which local times match. Their own iterators and time zone handling are not
+//! used, because they treat DST transitions differently. `field` has already validated and rewritten the
+//! input.
 
 use std::str::FromStr;
 
@@ -25,7 +26,7 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    /// The wall times that the fields name. The error is a lower-case fragment.
+    /// Returns the pattern of local times that the fields match. The error is a lower-case phrase.
     pub(super) fn wall(&self) -> Result<Wall, String> {
         let theirs = match self.dialect {
             Dialect::Quartz => match cron::Schedule::from_str(&self.quartz_text()) {
@@ -49,7 +50,7 @@ impl Fields {
         format!("{minute} {hour} {} {month} {weekday}", self.day_of_month_text())
     }
 
-    /// A placeholder if all of the field is ours.
+    /// Returns the rewritten day of month, or `*` as a placeholder if the crates support none of its items.
     fn day_of_month_text(&self) -> &str {
         if self.day_of_month.rewritten.is_empty() { "*" } else { &self.day_of_month.rewritten }
     }
@@ -65,7 +66,8 @@ impl Fields {
     }
 }
 
-/// The day that `L-3` or `L-3W` means in a month; none if the month is too short or the rule is another.
+/// Returns the day that `L-3` or `L-3W` selects in a month, or `None` if the month is too short or `special`
+/// is another kind of rule.
 fn counted_from_end(special: SpecialDay, shape: MonthShape) -> Option<u8> {
     let SpecialDay::FromEnd { back, weekday } = special else { return None };
     let day = shape.length.checked_sub(u8::try_from(back).ok()?).filter(|day| *day >= 1)?;
@@ -87,7 +89,8 @@ fn vixie_parser() -> CronParser {
     CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build()
 }
 
-/// `cron` means both the day of month and the weekday; one of them is `*` or `?` in this dialect.
+/// Converts a `cron` schedule. That crate requires both day fields to match, which is correct because one of
+/// them is `*` or `?` in the Quartz dialect.
 fn from_cron(schedule: &cron::Schedule, all_years: bool) -> Wall {
     let days = bits(schedule.days_of_month().iter());
     let weekdays = bits(schedule.days_of_week().iter());
@@ -107,7 +110,7 @@ fn from_cron(schedule: &cron::Schedule, all_years: bool) -> Wall {
 fn from_croner(parser: &CronParser, text: &str, all_years: bool) -> Result<Wall, String> {
     let cron = parser
         .parse(text)
-        .map_err(|error| format!("cannot be read: {}", error.to_string().to_lowercase()))?;
+        .map_err(|error| format!("cannot be parsed: {}", error.to_string().to_lowercase()))?;
     let pattern = &cron.pattern;
     let by_month = pattern.days.has_modifiers() || pattern.days_of_week.has_modifiers();
     let years = || pattern.years.values().into_iter().filter_map(|year| i16::try_from(year).ok());
@@ -129,12 +132,13 @@ fn narrow<T: TryFrom<u64, Error: std::fmt::Debug>>(bits: u64) -> T {
     T::try_from(bits).expect("the field was checked: hours are below 24 and months below 13")
 }
 
-/// Each day as croner finds it: 826 questions, which take longer than all else about a cron.
+/// Builds the day table by querying croner for each day of each month shape. These 826 queries are the
+/// slowest part of preparing a cron.
 fn days_by_month(pattern: &croner::CronPattern) -> DayTable {
     DayTable::new(|shape, day| matches_day(pattern, shape, day))
 }
 
-/// The same for a pattern without `L`, `W` and `#`: of two fields that are both given, either will do.
+/// The fast path for a pattern without `L`, `W` or `#`. If both day fields are restricted, either may match.
 fn plain_days(pattern: &croner::CronPattern) -> DayTable {
     let (days, weekdays) = (bits(pattern.days.values()), bits(pattern.days_of_week.values()));
     let (any_day, any_weekday) = (pattern.is_dom_wildcard(), pattern.is_dow_wildcard());
@@ -149,14 +153,16 @@ fn plain_days(pattern: &croner::CronPattern) -> DayTable {
     })
 }
 
-/// croner wants a month of a year; any of the right shape will do, as its rules see no more than the shape.
+/// croner needs a year and a month. Any month of the right length works, because its rules depend only on the
+/// month's shape.
 fn matches_day(pattern: &croner::CronPattern, shape: MonthShape, day: u8) -> bool {
     let weekday = croner::Weekday::from_days_from_sunday(u32::from(shape.weekday(day)));
     let (year, month) = month_of_length(shape.length);
     pattern.day_match(year, month, u32::from(day), weekday).expect("the month has this day")
 }
 
-/// croner takes the weekday as told and only the length from the calendar.
+/// Returns a year and month of this length. croner derives only the length from them and takes the weekday as
+/// an argument.
 fn month_of_length(length: u8) -> (i32, u32) {
     match length {
         28 => (2025, 2),
@@ -176,7 +182,7 @@ mod tests {
 
     fn our_walk(text: &str) -> Vec<i64> {
         let Form::Wall(fields_and_wall) = CronExpression::parse(text).unwrap().form else {
-            panic!("{text} is a beat")
+            panic!("{text} is an interval")
         };
         let mut at = FROM;
         let step = || {

@@ -1,23 +1,23 @@
-//! A cron schedule made ready: the wall times of its expression, read in its zone under its DST rule, as instants.
+//! [`PreparedCron`], which converts the local times of an expression to UTC times under a time zone and a DST
+//! rule.
 //!
-//! Time is cut where the zone's clocks change. Within such a steady time a wall time is an instant by one subtraction;
-//! what is special happens just after a change, and is put there by the rule:
+//! Time is divided into periods of constant UTC offset. Within a period, a local time converts to UTC by one
+//! subtraction. The DST rule handles the two special cases at a transition:
 //!
-//! - **a gap** (clocks go forward; some wall times do not exist). *Skip* leaves them out. *Shift* reads them with the
-//!   offset before the change, as RFC 5545 does, so that they land as far behind the change as they lie in the gap: with
-//!   a gap from 02:00 to 03:00, 02:30 runs at 03:30 of the new time. If a regular time falls there too, it is one instant.
-//! - **an overlap** (clocks go back; some wall times exist twice). *First* leaves out the second pass, *second* the first
-//!   pass, *both* nothing.
+//! - **Gap** (clocks go forward and some local times do not exist). *Skip* omits those times. *Shift*
+//!   interprets them with the offset before the transition, as RFC 5545 does: with a gap from 02:00 to 03:00,
+//!   02:30 runs at 03:30. If a regular occurrence falls on the same time, the job fires only once.
+//! - **Overlap** (clocks go back and some local times occur twice). *First* fires only in the first pass,
+//!   *second* only in the second, and *both* in both.
 //!
-//! [`DstRule::Auto`] looks at the hours of the expression. If they are all 24 (`*`, `0-23`, `*/1`), the pattern *ticks
-//! through the hours*: it fires whenever the clock on the wall shows a match (skip, both), so that an hour never passes
-//! without its ticks. Otherwise the expression names *times of the day*, and each runs once on every day that it names
-//! (shift, first). How often it ticks within an hour does not matter.
+//! [`DstRule::Auto`] depends only on the hour field. If it matches all 24 hours (`*`, `0-23`, `*/1`), the job
+//! fires whenever the local clock shows a match (skip, both), so no elapsed hour is missed. Otherwise the
+//! expression names times of day, and each runs once on every matching day (shift, first).
 //!
-//! `@every` knows no wall clock: its grid is anchor + 1, 2, 3... times the interval.
+//! `@every` ignores local time and fires at the anchor plus each multiple of the interval.
 //!
-//! All instants are whole seconds (`@every`: the anchor's milliseconds). Ranges are `(after, until]`: what was settled is
-//! given as `after` and not found again.
+//! Occurrences are whole seconds, except that `@every` keeps the anchor's milliseconds. Ranges are
+//! `(after, until]`, so passing the last known occurrence as `after` does not return it again.
 
 use jiff::tz::TimeZone;
 
@@ -26,17 +26,18 @@ use super::wall::Wall;
 use super::zone::{self, OFFSET_SECONDS_MAX, Steady};
 use crate::domain::{CronSchedule, DstRule, FieldError, Millis, Timestamp};
 
-/// A pattern that met nothing but gaps in so many steady times (some 500 years) is taken to be at its end.
+/// The search limit. A pattern that matches only skipped times in this many offset periods (about 500 years)
+/// is considered finished.
 const STEADY_TIMES_WALKED_MAX: usize = 1000;
 
-/// What happens to wall times that a change of the clocks leaves out.
+/// How to treat local times that a transition skips.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Gap {
     Skip,
     Shift,
 }
 
-/// What happens to wall times that a change of the clocks repeats.
+/// How to treat local times that a transition repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Overlap {
     First,
@@ -44,8 +45,8 @@ enum Overlap {
     Both,
 }
 
-/// A cron schedule that was checked and gives instants. Making one costs some ten microseconds, keeping it some hundred
-/// bytes.
+/// A validated cron schedule that computes occurrences. It takes tens of microseconds to create and a few
+/// hundred bytes to keep.
 #[derive(Clone, Debug)]
 pub struct PreparedCron {
     expression: CronExpression,
@@ -56,10 +57,11 @@ pub struct PreparedCron {
 }
 
 impl PreparedCron {
-    /// Checks expression and zone. `@every` counts from 1970 until [`anchored_at`](Self::anchored_at) says otherwise.
+    /// Validates the expression and the time zone. `@every` is anchored at the Unix epoch unless
+    /// [`anchored_at`](Self::anchored_at) is called.
     ///
     /// # Errors
-    /// All that is wrong, as `cron.expression` and `cron.time_zone`.
+    /// Returns the errors for both `cron.expression` and `cron.time_zone`.
     pub fn new(schedule: &CronSchedule) -> Result<PreparedCron, Vec<FieldError>> {
         match (CronExpression::parse(&schedule.expression), zone::find(&schedule.time_zone)) {
             (Ok(expression), Ok(zone)) => {
@@ -70,8 +72,8 @@ impl PreparedCron {
         }
     }
 
-    /// The same with the grid of `@every` starting at `anchor`, the job's creation; its first instant is one interval
-    /// later. Other expressions do not depend on it.
+    /// Anchors `@every` at the job's creation time, so that its first occurrence is one interval later. Other
+    /// expressions ignore the anchor.
     #[must_use]
     pub fn anchored_at(self, anchor: Timestamp) -> PreparedCron {
         PreparedCron { anchor, ..self }
@@ -85,38 +87,40 @@ impl PreparedCron {
         &self.zone
     }
 
-    /// Refuses a schedule that has no instant after `now`.
+    /// Checks that the schedule has an occurrence after `now`.
     ///
     /// # Errors
-    /// A [`FieldError`] for `cron.expression`.
+    /// Returns a [`FieldError`] for `cron.expression` if it has none.
     pub fn check_fires(&self, now: Timestamp) -> Result<(), FieldError> {
         match self.instants(now).next() {
             Some(_) => Ok(()),
             None => Err(FieldError::new(
                 "cron.expression",
                 format!(
-                    "{:?} never fires after {now}; name a day that exists and a year that is not over",
+                    "{:?} never fires after {now}; use a date that exists and is in the future",
                     self.expression.as_str()
                 ),
             )),
         }
     }
 
-    /// The next `count` instants strictly after `after`, ascending; fewer only if the schedule ends.
+    /// Returns the next `count` occurrences strictly after `after`, in ascending order. There are fewer only
+    /// if the schedule ends.
     pub fn next_after(&self, after: Timestamp, count: usize) -> Vec<Timestamp> {
         self.instants(after).take(count).collect()
     }
 
-    /// The first `limit` instants in `(after, until]`, ascending.
+    /// Returns the first `limit` occurrences in `(after, until]`, in ascending order.
     pub fn instants_between(&self, after: Timestamp, until: Timestamp, limit: usize) -> Vec<Timestamp> {
         self.instants(after).take_while(|instant| *instant <= until).take(limit).collect()
     }
 
-    /// The last `count` instants in `(after, until]`, ascending; what a misfire policy catches up.
+    /// Returns the last `count` occurrences in `(after, until]`, in ascending order. Misfire policies use
+    /// this to catch up.
     pub fn last_between(&self, after: Timestamp, until: Timestamp, count: usize) -> Vec<Timestamp> {
         let wanted = count as u64;
         let (mut low, mut high) = (after.as_millis(), until.as_millis());
-        // The earliest moment that has no more than `count` instants behind it.
+        // Binary search for the earliest time that is followed by at most `count` occurrences.
         while low < high {
             let middle = low + (high - low) / 2;
             if self.count_between(Timestamp::from_millis(middle), until) <= wanted {
@@ -128,8 +132,8 @@ impl PreparedCron {
         self.instants_between(Timestamp::from_millis(low).max(after), until, count)
     }
 
-    /// How many instants there are in `(after, until]`, counted by days and months: ten years of every second take some
-    /// microseconds.
+    /// Counts the occurrences in `(after, until]` without listing them. Ten years of a per-second schedule
+    /// take a few microseconds.
     pub fn count_between(&self, after: Timestamp, until: Timestamp) -> u64 {
         if after >= until {
             return 0;
@@ -142,7 +146,7 @@ impl PreparedCron {
         }
     }
 
-    /// All instants strictly after `after`, ascending.
+    /// Iterates over all occurrences strictly after `after`, in ascending order.
     pub fn instants(&self, after: Timestamp) -> impl Iterator<Item = Timestamp> + '_ {
         let (mut last, mut second, mut steady) = (after, second_after(after), None);
         std::iter::from_fn(move || match &self.expression.form {
@@ -158,7 +162,8 @@ impl PreparedCron {
         })
     }
 
-    /// The first firing second from `from` on. `steady` remembers the steady time of the last one.
+    /// Returns the first firing second at or after `from`. `period` caches the offset period of the previous
+    /// call.
     fn next_second(&self, wall: &Wall, from: i64, steady: &mut Option<Steady>) -> Option<i64> {
         let mut here = match *steady {
             Some(known) if known.from <= from && from < known.until => known,
@@ -171,14 +176,14 @@ impl PreparedCron {
             if found.is_some() {
                 return found;
             }
-            // Later instants show wall times from here on: leap to just before the first that matches.
+            // Skip the periods without a match: find the next matching local time and jump to just before it.
             let match_at = wall.next_from(here.until + here.offset.min(here.after))?;
             here = Steady::around(&self.zone, here.until.max(match_at - OFFSET_SECONDS_MAX))?;
         }
         None
     }
 
-    /// How many seconds fire in `from..until`.
+    /// Counts the firing seconds in `from..until`.
     fn count_seconds(&self, wall: &Wall, from: i64, until: i64) -> u64 {
         let (mut count, mut at) = (0, from);
         while at < until {
@@ -190,7 +195,8 @@ impl PreparedCron {
         count
     }
 
-    /// When in a steady time the pattern may fire, and by which wall clocks, under the rule.
+    /// Applies the DST rule to an offset period and returns the time ranges in which the pattern may fire,
+    /// with their offsets.
     fn stretches(&self, steady: Steady) -> [Option<Stretch>; 2] {
         let Steady { mut from, mut until, before, offset, after } = steady;
         if self.overlap == Overlap::First && before > offset {
@@ -210,7 +216,8 @@ impl PreparedCron {
     }
 }
 
-/// Seconds in which one wall clock counts, or two: the regular one and the one before the gap.
+/// A range of UTC seconds that is matched with one offset, or also with the previous offset directly after a
+/// shifted gap.
 #[derive(Clone, Copy, Debug)]
 struct Stretch {
     from: i64,
@@ -241,7 +248,8 @@ impl Stretch {
         }
         match self.shifted {
             None => wall.count(self.from + self.offset, self.until + self.offset),
-            // A gap is short: list it, so that what both clocks show counts once.
+            // A gap is short, so list its occurrences. A time that matches under both offsets then counts
+            // once.
             Some(_) => {
                 let mut at = self.from;
                 std::iter::from_fn(|| {
@@ -255,7 +263,7 @@ impl Stretch {
     }
 }
 
-/// What the rule says to an expression.
+/// Returns the gap and overlap handling that `rule` implies for `expression`.
 fn resolve(rule: DstRule, expression: &CronExpression) -> (Gap, Overlap) {
     match (rule, &expression.form) {
         (DstRule::Auto, Form::Wall(fields_and_wall)) if fields_and_wall.1.takes_every_hour() => {
@@ -268,12 +276,12 @@ fn resolve(rule: DstRule, expression: &CronExpression) -> (Gap, Overlap) {
     }
 }
 
-/// The first whole second that is later than `instant`.
+/// Returns the first whole second after `time`.
 fn second_after(instant: Timestamp) -> i64 {
     i64::try_from(instant.as_millis() / 1000).expect("a timestamp has at most twelve digits of seconds") + 1
 }
 
-/// How many instants of the grid are not later than `until`.
+/// Counts the occurrences of `@every` up to and including `until`.
 fn beats(anchor: Timestamp, every: Millis, until: Timestamp) -> u64 {
     until.since(anchor).get() / every.get()
 }
@@ -296,7 +304,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// The local times of all instants in `(after, until]`, as day, time and offset.
+    /// Returns all occurrences in `(after, until]` as local day, time and offset.
     fn fires(expression: &str, zone: &str, dst: DstRule, after: &str, until: &str) -> Vec<String> {
         let cron = prepared(expression, zone, dst);
         let local = |instant: Timestamp| {
@@ -334,7 +342,7 @@ mod tests {
         assert_eq!(
             in_the_new_york_gap("0 30 2,3 * * ?", DstRule::Auto),
             ["08 03:30 -04:00"],
-            "it is one instant"
+            "the shifted and the regular time fire once"
         );
     }
 
@@ -379,7 +387,7 @@ mod tests {
 
     #[test]
     fn lord_howe_shifts_by_half_an_hour() {
-        // 2026-10-04: 02:00 to 02:30 does not exist. 2026-04-05: 01:30 to 02:00 exists twice.
+        // On 2026-10-04, 02:00 to 02:30 does not exist. On 2026-04-05, 01:30 to 02:00 occurs twice.
         let gap = |expression, dst| {
             fires(expression, LORD_HOWE, dst, "2026-10-03T14:00:00Z", "2026-10-03T16:30:00Z")
         };

@@ -1,27 +1,28 @@
-//! The wall clock that an expression names, walked as if it were UTC.
+//! A cron expression as a bitmask pattern of local (wall-clock) times, which is searched without regard to
+//! time zones.
 //!
-//! A wall time is a count of seconds since 1970-01-01T00:00:00 on the clock on the wall. Whether a day matches depends
-//! only on the length of its month and the weekday of the 1st, also for `L`, `W` and `#`: there are 28 such shapes of a
-//! month, so a day rule of any kind is 28 masks, found out once. A walk then tests a month with one mask, and a range is
-//! counted without listing it.
+//! A local time is a number of seconds since 1970-01-01T00:00:00 on the local clock. Whether a day matches
+//! depends only on the length of its month and the weekday of the 1st, even for `L`, `W` and `#`. There are
+//! 28 such month shapes, so any day rule is precomputed as 28 masks. A search then tests a whole month with
+//! one mask, and a range can be counted without listing it.
 //!
-//! Not here: text (`field`, `parsers`) and zones (`zone`, `prepared`).
+//! Parsing is in `field` and `parsers`. Time zones are in `zone` and `prepared`.
 
 use jiff::civil::Date;
 use jiff::tz::Offset;
 
 pub(super) const DAY_SECONDS: i64 = 24 * 3600;
 
-/// Every month of every year that an expression may list (1970 to 5000). A walk that finds nothing in so many months
-/// never will: without listed years the calendar repeats after 400.
+/// The search limit: all months of the years that an expression may list (1970 to 5000). A search that finds
+/// nothing in that many months never will, because the calendar repeats every 400 years.
 const MONTHS_WALKED_MAX: usize = 3031 * 12;
 
-/// What the length of a month and the weekday of its 1st are: all that a rule for days can depend on.
+/// The length of a month and the weekday of its first day. A day rule depends on nothing else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MonthShape {
-    /// 28 to 31.
+    /// The number of days, from 28 to 31.
     pub(super) length: u8,
-    /// 0 is Sunday.
+    /// The weekday of the 1st, where 0 is Sunday.
     pub(super) first_weekday: u8,
 }
 
@@ -36,13 +37,13 @@ impl MonthShape {
         usize::from(self.length - 28) * 7 + usize::from(self.first_weekday)
     }
 
-    /// 0 is Sunday.
+    /// Returns the weekday of `day`, where 0 is Sunday.
     pub(super) fn weekday(self, day: u8) -> u8 {
         (self.first_weekday + day - 1) % 7
     }
 }
 
-/// Which days match in a month of each shape; bit `d` is the `d`th.
+/// The matching days for each month shape. Bit `d` stands for day `d`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DayTable([u32; MonthShape::COUNT]);
 
@@ -56,22 +57,22 @@ impl DayTable {
         DayTable(masks)
     }
 
-    /// The days that either rule takes.
+    /// Returns the union of two tables.
     pub(super) fn or(&self, other: &DayTable) -> DayTable {
         DayTable(std::array::from_fn(|shape| self.0[shape] | other.0[shape]))
     }
 }
 
-/// Which years match.
+/// The years that match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Years {
     All,
-    /// Ascending.
+    /// The years in ascending order.
     Listed(Box<[i16]>),
 }
 
 impl Years {
-    /// The first matching year that is not before `year`.
+    /// Returns the first matching year at or after `year`.
     fn next_from(&self, year: i16) -> Option<i16> {
         match self {
             Years::All => Some(year),
@@ -80,26 +81,26 @@ impl Years {
     }
 }
 
-/// The wall times of an expression. No field is empty.
+/// The local times that an expression matches. No field is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Wall {
-    /// Bit `s` is second `s`; likewise the others.
+    /// Bit `s` stands for second `s`. Minutes and hours use the same encoding.
     pub(super) seconds: u64,
     pub(super) minutes: u64,
     pub(super) hours: u32,
-    /// Bit `m` is month `m`, from 1.
+    /// Bit `m` stands for month `m`, where January is 1.
     pub(super) months: u16,
     pub(super) years: Years,
     pub(super) days: DayTable,
 }
 
 impl Wall {
-    /// True if the clock cannot show a full hour without a match: the pattern ticks through the hours.
+    /// Returns whether the pattern matches all 24 hours.
     pub(super) fn takes_every_hour(&self) -> bool {
         self.hours == (1 << 24) - 1
     }
 
-    /// The first match at or after `wall`. `None` if there is none up to the year 9999.
+    /// Returns the first match at or after `wall`, or `None` if there is none up to the year 9999.
     pub(super) fn next_from(&self, wall: i64) -> Option<i64> {
         let (date, second_of_day) = split(wall)?;
         if self.takes(date)
@@ -111,7 +112,7 @@ impl Wall {
         Some(midnight(day)? + self.next_time(0)?)
     }
 
-    /// How many matches there are in `from..until`.
+    /// Counts the matches in `from..until`.
     pub(super) fn count(&self, from: i64, until: i64) -> u64 {
         let (Some((first, from_second)), Some((last, until_second))) = (split(from), split(until)) else {
             return 0;
@@ -128,7 +129,7 @@ impl Wall {
         self.days_of(date.year(), date.month()) & (1 << date.day()) != 0
     }
 
-    /// The matching days of a month as a mask.
+    /// Returns the matching days of a month as a mask.
     fn days_of(&self, year: i16, month: i8) -> u32 {
         if self.months & (1 << month) == 0 || self.years.next_from(year) != Some(year) {
             return 0;
@@ -151,7 +152,7 @@ impl Wall {
         None
     }
 
-    /// The month after this one, or January of the next matching year.
+    /// Returns the next month, or January of the next matching year if that month's year does not match.
     fn next_month(&self, year: i16, month: i8) -> Option<(i16, i8)> {
         let (next_year, next_month) = if month < 12 { (year, month + 1) } else { (year + 1, 1) };
         match self.years.next_from(next_year)? {
@@ -161,7 +162,7 @@ impl Wall {
         }
     }
 
-    /// How many days match in `first..last`.
+    /// Counts the matching days in `first..last`.
     fn days_between(&self, first: Date, last: Date) -> u64 {
         let before = |date: Date| u32::MAX.checked_shl(date.day() as u32).map_or(0, |from| !from);
         let (mut year, mut month) = (first.year(), first.month());
@@ -178,7 +179,7 @@ impl Wall {
         days + u64::from(of_last.count_ones()) - u64::from(before_first.count_ones())
     }
 
-    /// The first match at or after a second of the day.
+    /// Returns the first matching time of day at or after `second_of_day`.
     fn next_time(&self, second_of_day: i64) -> Option<i64> {
         let (hour, minute, second) = time_of(second_of_day);
         let (first_minute, first_second) = (self.minutes.trailing_zeros(), self.seconds.trailing_zeros());
@@ -195,7 +196,7 @@ impl Wall {
         bit_from(u64::from(self.hours), hour + 1).map(|hour| second_of(hour, first_minute, first_second))
     }
 
-    /// How many matches a day has before a second of the day.
+    /// Counts the matching times of day before `second_of_day`.
     fn times_before(&self, second_of_day: i64) -> u64 {
         let (hour, minute, second) = time_of(second_of_day);
         let a_minute = u64::from(self.seconds.count_ones());
@@ -211,7 +212,7 @@ impl Wall {
     }
 }
 
-/// The day and the second of the day.
+/// Splits a local time into its date and its second of the day.
 fn split(wall: i64) -> Option<(Date, i64)> {
     let second = wall.rem_euclid(DAY_SECONDS);
     let midnight = jiff::Timestamp::from_second(wall - second).ok()?;
@@ -240,7 +241,7 @@ fn second_of(hour: u32, minute: u32, second: u32) -> i64 {
     i64::from(hour * 3600 + minute * 60 + second)
 }
 
-/// The lowest bit that is set at `from` or above.
+/// Returns the lowest set bit at or above `from`.
 fn bit_from(bits: u64, from: u32) -> Option<u32> {
     let rest = bits & u64::MAX.checked_shl(from).unwrap_or(0);
     (rest != 0).then(|| rest.trailing_zeros())

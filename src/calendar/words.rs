@@ -1,7 +1,8 @@
-//! A cron schedule in words, English ones here, and what it would do next.
+//! Describes a cron schedule in English and previews its next occurrences.
 //!
-//! croner can describe an expression, but it calls `LW` the last day of the month, `0-30/5` every five minutes, and knows
-//! neither `L-2` nor `@every`; so these words are made here, from the times that the expression really takes.
+//! croner's own descriptions are not used. They call `LW` the last day of the month and `0-30/5` every five
+//! minutes, and they support neither `L-2` nor `@every`. These descriptions are derived from the times that
+//! the expression really matches.
 
 mod chinese;
 
@@ -14,7 +15,7 @@ use super::prepared::PreparedCron;
 use super::wall::{Wall, Years};
 use crate::domain::{CronSchedule, FieldError, Millis, Timestamp};
 
-/// A time of day is spelled out if there are no more than so many.
+/// Times of day are listed individually if there are at most this many.
 const TIMES_SPELLED_MAX: u32 = 6;
 const YEARS_SPELLED_MAX: usize = 8;
 
@@ -36,21 +37,21 @@ const MONTHS: [&str; 12] = [
 const TO: &str = " to ";
 const ORDINALS: [&str; 5] = ["first", "second", "third", "fourth", "fifth"];
 
-/// What `raftsman cron preview` shows.
+/// The output of `raftsman cron preview`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preview {
-    /// The expression and its zone in words.
+    /// The human-readable description of the expression and its time zone.
     pub words: String,
-    /// The next instants, ascending.
+    /// The next occurrences in ascending order.
     pub instants: Vec<Timestamp>,
-    /// The same on the wall clock of the zone, such as `Sun 2026-03-08 03:30:00 -04:00`.
+    /// The same occurrences in local time, such as `Sun 2026-03-08 03:30:00 -04:00`.
     pub local: Vec<String>,
 }
 
-/// The words and the next `n` instants after `now`; `@every` counts from `now`.
+/// Returns the description and the next `n` occurrences after `now`. `@every` is anchored at `now`.
 ///
 /// # Errors
-/// What is wrong with the schedule, also that it never fires after `now`.
+/// Fails if the schedule is invalid or never fires after `now`.
 pub fn preview(schedule: &CronSchedule, now: Timestamp, n: usize) -> Result<Preview, Vec<FieldError>> {
     let cron = PreparedCron::new(schedule)?.anchored_at(now);
     cron.check_fires(now).map_err(|never| vec![never])?;
@@ -59,7 +60,7 @@ pub fn preview(schedule: &CronSchedule, now: Timestamp, n: usize) -> Result<Prev
     Ok(Preview { words: cron.words(), instants, local })
 }
 
-/// The schedule in words, or what is wrong with it.
+/// Returns the description of a schedule, or its validation errors.
 pub fn describe(schedule: &CronSchedule) -> String {
     match PreparedCron::new(schedule) {
         Ok(cron) => cron.words(),
@@ -68,10 +69,10 @@ pub fn describe(schedule: &CronSchedule) -> String {
 }
 
 impl PreparedCron {
-    /// Such as `at 10:15, on Monday to Friday (America/New_York)`.
+    /// Returns an English description, such as `at 10:15, on Monday to Friday (America/New_York)`.
     pub fn words(&self) -> String {
         match &self.expression().form {
-            Form::Every(every) => format!("every {}, whatever the clocks show", span(*every)),
+            Form::Every(every) => format!("every {}, regardless of clock changes", span(*every)),
             Form::Wall(fields_and_wall) => {
                 let (fields, wall) = fields_and_wall.as_ref();
                 let parts = [Some(times(wall)), days(fields), months(wall), years(wall)];
@@ -81,7 +82,8 @@ impl PreparedCron {
         }
     }
 
-    /// The same in the language of a tag such as `zh-CN`, if it is known here.
+    /// Returns the description for a language tag such as `zh-CN`. Unsupported languages fall back to
+    /// English.
     pub fn words_in(&self, language: &str) -> String {
         match language.get(..2) {
             Some(known) if known.eq_ignore_ascii_case("zh") => chinese::words(self),
@@ -89,27 +91,27 @@ impl PreparedCron {
         }
     }
 
-    /// An instant on the wall clock of the zone, such as `Sun 2026-03-08 03:30:00 -04:00`.
+    /// Formats a time in the schedule's time zone, such as `Sun 2026-03-08 03:30:00 -04:00`.
     pub fn local(&self, instant: Timestamp) -> String {
-        let ms = i64::try_from(instant.as_millis()).expect("at most MAX, which fits");
-        let instant = jiff::Timestamp::from_millisecond(ms).expect("at most MAX, which jiff can hold");
+        let ms = i64::try_from(instant.as_millis()).expect("Timestamp::MAX fits in an i64");
+        let instant = jiff::Timestamp::from_millisecond(ms).expect("Timestamp::MAX is within jiff's range");
         instant.to_zoned(self.zone().clone()).strftime("%a %Y-%m-%d %H:%M:%S %:z").to_string()
     }
 }
 
-/// IANA counts `Etc/GMT-8` from the other side: in words it is `UTC+8`.
+/// Returns the display name of a zone. IANA inverts the sign of `Etc/GMT-8`, so it is shown as `UTC+8`.
 fn zone(name: &str) -> Cow<'_, str> {
     let hours = name.strip_prefix("Etc/GMT").and_then(|hours| hours.parse::<i32>().ok());
     hours.map_or(name.into(), |hours| format!("UTC{:+}", -hours).into())
 }
 
-/// `1h 30m`.
+/// Formats an interval, such as `1h 30m`.
 pub(super) fn span(every: Millis) -> String {
     let parts = span_parts(every).into_iter().zip(["d", "h", "m", "s"]).filter(|(count, _)| *count > 0);
     parts.map(|(count, unit)| format!("{count}{unit}")).collect::<Vec<_>>().join(" ")
 }
 
-/// Days, hours, minutes and seconds.
+/// Splits an interval into days, hours, minutes and seconds.
 fn span_parts(every: Millis) -> [u64; 4] {
     let seconds = every.get() / 1000;
     [seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60, seconds % 60]
@@ -149,7 +151,7 @@ fn spelled_times(wall: &Wall) -> Vec<String> {
     times
 }
 
-/// `every minute`, `every 5 minutes`, `at minutes 3 and 10 to 20`.
+/// Describes the minutes or seconds: `every minute`, `every 5 minutes` or `at minutes 3 and 10 to 20`.
 fn unit_words(values: u64, unit: &str) -> String {
     match even_step(values) {
         Some(1) => format!("every {unit}"),
@@ -158,7 +160,7 @@ fn unit_words(values: u64, unit: &str) -> String {
     }
 }
 
-/// How far minutes or seconds lie apart, if that is the same all around the clock.
+/// Returns the step between the minutes or seconds if they start at 0 and divide the 60 values evenly.
 fn even_step(values: u64) -> Option<u32> {
     let values = bits(values);
     let step = values.get(1)? - values[0];
@@ -192,7 +194,7 @@ fn weekdays(fields: &Fields) -> String {
     list(&parts)
 }
 
-/// The days of a week as it is read: Monday is 0.
+/// Returns the matching weekdays in ascending order, where Monday is 0.
 fn from_monday(fields: &Fields) -> Vec<u32> {
     let plain = plain_values(&fields.weekday.rewritten).into_iter();
     let mut days: Vec<u32> = plain.map(|day| (sunday_zero(day, fields.dialect) + 6) % 7).collect();
@@ -246,7 +248,7 @@ fn years(wall: &Wall) -> Option<String> {
     }
 }
 
-/// A step over all years to come would list thousands.
+/// Abbreviates a long list of years, because a step without an end matches thousands.
 fn shortened(mut years: Vec<String>) -> String {
     if years.len() <= YEARS_SPELLED_MAX {
         return list(&years);
@@ -255,7 +257,7 @@ fn shortened(mut years: Vec<String>) -> String {
     format!("{}, ... and {last}", years[..YEARS_SPELLED_MAX / 2].join(", "))
 }
 
-/// The values of a rewritten field, without its special days.
+/// Returns the values of a rewritten field, without its special days.
 fn plain_values(rewritten: &str) -> Vec<u32> {
     let mut values: Vec<u32> = rewritten.split(',').flat_map(plain_item).collect();
     values.sort_unstable();
@@ -263,7 +265,7 @@ fn plain_values(rewritten: &str) -> Vec<u32> {
     values
 }
 
-/// `5`, `1-5` or `1-31/2`; nothing for the rest.
+/// Expands `5`, `1-5` or `1-31/2`. Other items yield no values.
 fn plain_item(item: &str) -> Vec<u32> {
     let (range, step) = item.split_once('/').unwrap_or((item, "1"));
     let (from, to) = range.split_once('-').unwrap_or((range, range));
@@ -277,13 +279,13 @@ fn bits(bits: u64) -> Vec<u32> {
     (0..64).filter(|bit| bits & 1 << bit != 0).collect()
 }
 
-/// `minute 5` or `minutes 3 and 10 to 20`.
+/// Formats values with their unit: `minute 5` or `minutes 3 and 10 to 20`.
 fn numbered(unit: &str, values: &[u32]) -> String {
     let plural = if values.len() == 1 { "" } else { "s" };
     format!("{unit}{plural} {}", list(&runs(values, TO, |value| value.to_string())))
 }
 
-/// Three and more in a row become `a to c`.
+/// Collapses three or more consecutive values into `a to c`.
 fn runs(values: &[u32], to: &str, name: impl Fn(u32) -> String) -> Vec<String> {
     let mut parts = Vec::new();
     for run in values.chunk_by(|a, b| a + 1 == *b) {
@@ -295,7 +297,7 @@ fn runs(values: &[u32], to: &str, name: impl Fn(u32) -> String) -> Vec<String> {
     parts
 }
 
-/// `a`, `a and b`, `a, b and c`.
+/// Joins the parts as `a`, `a and b` or `a, b and c`.
 fn list(parts: &[String]) -> String {
     match parts {
         [] => String::new(),
@@ -346,7 +348,7 @@ mod tests {
             ("0 0 13 * FRI", "at 00:00, on day 13 of the month or on Friday (UTC)"),
             ("0 12 * NOV-FEB 0", "at 12:00, on Sunday, in January, February, November and December (UTC)"),
             ("@yearly", "at 00:00, on day 1 of the month, in January (UTC)"),
-            ("@every 90m", "every 1h 30m, whatever the clocks show"),
+            ("@every 90m", "every 1h 30m, regardless of clock changes"),
         ];
         for (expression, words) in cases {
             assert_eq!(describe(&schedule(expression, "UTC")), words, "{expression}");

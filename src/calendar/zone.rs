@@ -1,27 +1,28 @@
-//! Zones by name, and the stretches of time between two changes of their clocks.
+//! Looks up time zones by name and finds the periods between their offset transitions.
 //!
-//! Only the zone data that is compiled in counts: a node that read its system's data might fire by another year's rules
-//! than the leader before it. Seconds here are seconds since the epoch; an offset is what the wall clock is ahead of UTC.
+//! Only the compiled-in zone data is used. With system data, a new leader could fire by different rules than
+//! the previous one. Times are seconds since the Unix epoch, and an offset is the number of seconds that
+//! local time is ahead of UTC.
 
 use jiff::Timestamp as Instant;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use crate::domain::{FieldError, edit_distance};
 
-/// Further than any clock is ahead of UTC: jiff allows 25:59:59.
+/// An upper bound for UTC offsets. jiff allows up to 25:59:59.
 pub(super) const OFFSET_SECONDS_MAX: i64 = 26 * 3600;
 
-/// Before and after all instants, and far from overflow.
+/// Sentinels before and after all valid times, with enough margin to avoid overflow.
 const LONG_AGO: i64 = i64::MIN / 4;
 const FAR_AHEAD: i64 = i64::MAX / 4;
 
-/// A misspelt zone is recognized if at most one in so many of its letters is wrong.
+/// A zone is suggested for a misspelt name if there is at most one edit per this many letters.
 const LETTERS_PER_MISTAKE: usize = 4;
 
-/// A zone by its IANA name, in any case.
+/// Returns the time zone with this IANA name, ignoring case.
 ///
 /// # Errors
-/// If the data has no such zone; the error suggests a near one.
+/// Fails if there is no such zone. The error suggests a similar name.
 pub(super) fn find(name: &str) -> Result<TimeZone, FieldError> {
     match TimeZoneDatabase::bundled().get(name) {
         Ok(zone) if !zone.is_unknown() => Ok(zone),
@@ -37,8 +38,9 @@ fn refusal(name: &str) -> String {
     }
 }
 
-/// The zone whose city is `name`, or else the one that it misspells. Nothing where a number is in play: one sign off is hours
-/// off, and IANA's `Etc/GMT+8` is eight hours behind UTC.
+/// Returns the zone whose city is `name`, or otherwise the one with the most similar name. Names with digits
+/// get no suggestion, because one wrong character changes the offset by hours and IANA's `Etc/GMT+8` is eight
+/// hours behind UTC.
 fn nearest(name: &str) -> Option<String> {
     if name.contains(|c: char| c.is_ascii_digit()) {
         return None;
@@ -59,22 +61,22 @@ fn nearest(name: &str) -> Option<String> {
     })
 }
 
-/// A time in which the clocks of a zone do not change.
+/// A period in which a time zone's UTC offset is constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Steady {
-    /// The change that began it; long ago if there was none.
+    /// The transition that starts the period, or `LONG_AGO` if there is none.
     pub(super) from: i64,
-    /// The change that ends it, excluded; far ahead if there is none.
+    /// The transition that ends the period (exclusive), or `FAR_AHEAD` if there is none.
     pub(super) until: i64,
-    /// The offset before `from`; equal to `offset` if there was no change.
+    /// The offset before `from`. It equals `offset` if there is no such transition.
     pub(super) before: i64,
     pub(super) offset: i64,
-    /// The offset from `until` on; equal to `offset` if there is no change.
+    /// The offset from `until` onwards. It equals `offset` if there is no such transition.
     pub(super) after: i64,
 }
 
 impl Steady {
-    /// The steady time that holds `second`. `None` after the last instant that there is.
+    /// Returns the period that contains `second`, or `None` if that is outside the supported range.
     pub(super) fn around(zone: &TimeZone, second: i64) -> Option<Steady> {
         let instant = Instant::from_second(second).ok()?;
         let offset = offset_at(zone, instant);
@@ -92,10 +94,11 @@ impl Steady {
     }
 }
 
-/// The last change of the clocks at or before `instant`, and the next one after it.
+/// Returns the last transition at or before `time` and the first one after it.
 ///
-/// jiff's `preceding` leaves out a change that ends the zone's table if the rule for all later years has none there
-/// (America/Ciudad_Juarez on 2022-11-30), so what it gives is followed forward until `instant` is passed.
+/// jiff's `preceding` omits the last transition in a zone's table if the rule for later years has none at
+/// that time (America/Ciudad_Juarez on 2022-11-30). The search therefore continues forward from its result
+/// until it passes `time`.
 fn changes_around(zone: &TimeZone, instant: Instant) -> (Option<Instant>, Option<Instant>) {
     let mut began = zone.preceding(instant).next().map(|change| change.timestamp());
     for change in zone.following(began.unwrap_or(Instant::MIN)) {
@@ -149,7 +152,7 @@ mod tests {
         assert_eq!(summer.until, second("2026-11-01T06:00:00Z"));
     }
 
-    /// What `prepared` relies on: a gap or an overlap is over before the clocks change again.
+    /// `prepared` relies on every gap and overlap ending before the next transition.
     #[test]
     fn no_zone_changes_its_clocks_again_within_a_gap_or_an_overlap() {
         let until = second("2060-01-01T00:00:00Z");
@@ -170,6 +173,6 @@ mod tests {
                 (at, changes) = (next, changes + 1);
             }
         }
-        assert!(changes > 10_000, "only {changes} changes of clocks were seen");
+        assert!(changes > 10_000, "only {changes} transitions were checked");
     }
 }

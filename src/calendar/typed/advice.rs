@@ -1,7 +1,8 @@
-//! What to write instead of a text that is no expression, for what people paste: lines of a crontab, other schedulers' forms,
-//! plain English.
+//! Suggests a valid expression for commonly pasted input: crontab lines, other schedulers' syntax and plain
+//! English.
 //!
-//! Each piece of advice was read by the calendar before it is given. What is wrong within one field is told by `field`.
+//! Computed suggestions are parsed before they are offered. Errors within a single field are reported by
+//! `field`.
 
 use super::super::expression::ALIASES;
 use super::super::field::Dialect;
@@ -9,7 +10,7 @@ use super::super::words::span;
 use super::{crontab, reads, systemd, weekdays};
 use crate::domain::Millis;
 
-/// Words for what has no alias.
+/// Alias-like words that are not supported, with their equivalent expressions.
 const OTHER_ALIASES: [(&str, &str); 4] = [
     ("MINUTELY", "* * * * *"),
     ("EVERY_MINUTE", "* * * * *"),
@@ -17,7 +18,7 @@ const OTHER_ALIASES: [(&str, &str); 4] = [
     ("EVERY_SECOND", "* * * * * ?"),
 ];
 
-/// Units as people write them, and their seconds.
+/// The spellings of each time unit and its length in seconds.
 const UNITS: [(&[&str], f64); 5] = [
     (&["S", "SEC", "SECS", "SECOND", "SECONDS"], 1.0),
     (&["M", "MIN", "MINS", "MINUTE", "MINUTES"], 60.0),
@@ -26,10 +27,11 @@ const UNITS: [(&[&str], f64); 5] = [
     (&["W", "WEEK", "WEEKS"], 604_800.0),
 ];
 
-/// Letters in a row that no field has.
+/// The longest run of letters that is expected in a field. A longer one indicates other text.
 const LETTERS_MAX: usize = 3;
 
-/// The problem and what to write, or nothing if nothing fits. `plain` could not be read.
+/// Returns an error message with a suggestion for `plain`, which failed to parse, or `None` if no pattern
+/// applies.
 pub(super) fn on(plain: &str) -> Option<String> {
     let advice = [
         several,
@@ -58,23 +60,23 @@ fn alias(plain: &str) -> Option<String> {
     if ALIASES.iter().any(|(alias, _)| alias[1..] == name) {
         let systemd =
             if name == "WEEKLY" { " for Sunday, or \"0 0 * * MON\" for systemd's weekly" } else { "" };
-        return Some(format!("lacks its @; write \"@{}\"{systemd}", name.to_ascii_lowercase()));
+        return Some(format!("is missing the @; write \"@{}\"{systemd}", name.to_ascii_lowercase()));
     }
     let (_, fields) = OTHER_ALIASES.iter().find(|(alias, _)| *alias == name)?;
-    Some(format!("is no alias; write \"{fields}\""))
+    Some(format!("is not a supported alias; write \"{fields}\""))
 }
 
-/// `every 5 minutes`, `@every 1.5h`, and the `rate(5 minutes)` of a cloud.
+/// Handles intervals such as `every 5 minutes`, `@every 1.5h` and AWS's `rate(5 minutes)`.
 fn beat(plain: &str) -> Option<String> {
     let upper = plain.to_ascii_uppercase();
     let rate = upper.strip_prefix("RATE(").and_then(|rate| rate.strip_suffix(')'));
     let every = || upper.trim_start_matches('@').strip_prefix("EVERY");
     let seconds = seconds_of(rate.or_else(every)?)?;
     let beat = format!("@every {}", span(Millis::from_secs(seconds)).replace(' ', ""));
-    reads(&beat).then(|| format!("is no beat as they are written here; write \"{beat}\""))
+    reads(&beat).then(|| format!("is an interval in an unsupported format; write \"{beat}\""))
 }
 
-/// A sum of numbers with units, if it is whole seconds.
+/// Parses a sequence of numbers with units. Returns `None` unless the total is a whole number of seconds.
 fn seconds_of(text: &str) -> Option<u64> {
     let mut rest = text.trim();
     let mut seconds = 0.0;
@@ -91,7 +93,7 @@ fn seconds_of(text: &str) -> Option<u64> {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "whole and within the bounds"
+        reason = "the value is a whole number within range"
     )]
     whole.then_some(seconds as u64)
 }
@@ -100,10 +102,10 @@ fn time_of_day(plain: &str) -> Option<String> {
     let (hour, minute) = plain.split_once(':')?;
     let (hour, minute) = (hour.parse::<u8>().ok()?, minute.parse::<u8>().ok()?);
     let daily = format!("{minute} {hour} * * *");
-    reads(&daily).then(|| format!("is a time of the day; write \"{daily}\""))
+    reads(&daily).then(|| format!("is a time of day; write \"{daily}\""))
 }
 
-/// The six fields that begin with the minute and end with the year, with and without the `cron(...)` around them.
+/// Handles AWS EventBridge's six fields from minute to year, with or without the surrounding `cron(...)`.
 fn other_form(plain: &str) -> Option<String> {
     let bare = plain.strip_prefix("cron(").and_then(|fields| fields.strip_suffix(')')).unwrap_or(plain);
     let with_seconds = format!("0 {bare}");
@@ -111,13 +113,13 @@ fn other_form(plain: &str) -> Option<String> {
     is_it.then(|| format!("is in AWS EventBridge's dialect, which begins with the minute and ends with the year; write \"{with_seconds}\""))
 }
 
-/// A comment or other text behind an expression.
+/// Handles a comment or other text after a valid expression.
 fn more_behind(plain: &str) -> Option<String> {
     let fields: Vec<&str> = plain.split_whitespace().collect();
     let text_begins = fields.iter().position(|field| is_text(field))?;
     let expression = fields[..text_begins].join(" ");
     let behind = fields[text_begins];
-    reads(&expression).then(|| format!("has more behind it, from {behind:?} on; write \"{expression}\""))
+    reads(&expression).then(|| format!("has extra text starting at {behind:?}; write \"{expression}\""))
 }
 
 fn is_text(field: &str) -> bool {
@@ -127,7 +129,7 @@ fn is_text(field: &str) -> bool {
     letters > Some(LETTERS_MAX) || field.contains(strange) || path || field == "#"
 }
 
-/// A weekday 0 beside the seconds: Sunday to all who write it.
+/// Handles weekday 0 in an expression with seconds. It always means Sunday, but Quartz does not accept it.
 fn sunday(plain: &str) -> Option<String> {
     let mut fields: Vec<&str> = plain.split_whitespace().collect();
     let weekdays = *fields.get(5)?;

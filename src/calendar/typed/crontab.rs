@@ -7,7 +7,7 @@ const FIELDS: usize = 5;
 /// Weekday names have three letters, so a longer word in the sixth field is not a misspelled one.
 const WEEKDAY_LETTERS: usize = 3;
 
-/// Several lines, of which at least one is a crontab entry.
+/// Handles several lines, of which at least one is a crontab entry.
 pub(super) fn file(plain: &str) -> Option<String> {
     let lines: Vec<&str> = plain.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let schedules: Vec<String> = lines.iter().filter_map(|line| Some(split(line)?.0)).collect();
@@ -15,7 +15,7 @@ pub(super) fn file(plain: &str) -> Option<String> {
     Some(format!("is a crontab file; submit a job for each entry, and for the first write \"{first}\""))
 }
 
-/// A schedule that is clearly followed by a command.
+/// Handles a schedule that is clearly followed by a command.
 pub(super) fn line(plain: &str) -> Option<String> {
     let (schedule, command) = split(plain)
         .filter(|(schedule, command)| schedule.starts_with('@') || !may_be_weekday_and_year(command))?;
@@ -25,13 +25,14 @@ pub(super) fn line(plain: &str) -> Option<String> {
     ))
 }
 
-/// What to add to another error if the sixth word may be a short command, such as `ls`. It is empty otherwise.
+/// Returns a suffix for another error if the sixth word may be a short command, such as `ls`, and otherwise
+/// an empty string.
 pub(super) fn hint(plain: &str) -> String {
     let hint = |(schedule, _)| format!("; if this is a crontab line with its command, write \"{schedule}\"");
     split(plain).map(hint).unwrap_or_default()
 }
 
-/// The schedule and the words of the command.
+/// Splits a crontab line into the schedule and the words of the command.
 fn split(line: &str) -> Option<(String, Vec<&str>)> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let fields = if words.first()?.starts_with('@') { 1 } else { FIELDS };

@@ -1,18 +1,20 @@
-//! Signs and names as keyboards, papers and shells give them, as ASCII.
+//! Normalises the characters and names in pasted input: full-width and typographic characters, quotes,
+//! escapes, and long weekday and month names.
 
 use std::borrow::Cow;
 
-/// Full-width signs lie so far above their ASCII.
+/// The full-width forms of ASCII characters, and their offset from ASCII.
 const FULL_WIDTH: std::ops::RangeInclusive<char> = '\u{ff01}'..='\u{ff5e}';
 const FULL_WIDTH_ABOVE_ASCII: u32 = 0xfee0;
 
-/// Quotes that come along when an expression is copied.
+/// Quotation marks that are often copied together with an expression.
 const QUOTES: [char; 11] = ['\'', '"', '`', '‘', '’', '“', '”', '「', '」', '«', '»'];
 
-/// Signs that join what stands on both sides of them. A step may begin a field (`/5`), so it is not among them.
+/// Characters that join the items on both sides. `/` is not included, because a field may start with it
+/// (`/5`).
 const JOINING: [char; 3] = [',', '-', '#'];
 
-/// Longer names, and the short ones that a cron has.
+/// Long names and their cron abbreviations.
 const NAMES: [(&str, &str); 25] = [
     ("SUNDAY", "SUN"),
     ("MONDAY", "MON"),
@@ -41,14 +43,15 @@ const NAMES: [(&str, &str); 25] = [
     ("WEEKENDS", "SAT,SUN"),
 ];
 
-/// The text in ASCII where it can be, without quotes around it and with short names. Line breaks stay: they part two texts.
+/// Converts the text to ASCII where possible, strips surrounding quotes and abbreviates names. Line breaks
+/// are kept, because they separate expressions.
 pub(super) fn plain(text: &str) -> String {
     let ascii: String = text.chars().filter_map(ascii).collect();
     let bare = ascii.trim().trim_matches(QUOTES).trim();
     words(bare).map(short).collect()
 }
 
-/// The same with lists and ranges that were written with blanks in them, as `MON, FRI` and `MON - FRI`, in one piece.
+/// Removes the spaces inside lists and ranges, as in `MON, FRI` and `MON - FRI`.
 pub(super) fn joined(plain: &str) -> String {
     let mut fields: Vec<String> = Vec::new();
     for part in plain.split_whitespace() {
@@ -60,7 +63,8 @@ pub(super) fn joined(plain: &str) -> String {
     fields.join(" ")
 }
 
-/// What a sign stands for; nothing for what cannot be seen and for backslashes, by which shells and Markdown keep a star.
+/// Returns the ASCII equivalent of a character. Returns `None` for invisible characters and for backslashes,
+/// which escape a star in shells and Markdown.
 fn ascii(sign: char) -> Option<char> {
     Some(match sign {
         '\\' | '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}' | '\u{feff}' => {
@@ -80,7 +84,7 @@ fn ascii(sign: char) -> Option<char> {
     })
 }
 
-/// Runs of letters and what is between them, in order.
+/// Splits the text into alternating runs of letters and other characters.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -92,7 +96,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// `MONDAY` as `MON`, and `FRIDAYL` as `FRIL`.
+/// Abbreviates a name: `MONDAY` becomes `MON` and `FRIDAYL` becomes `FRIL`.
 fn short(word: &str) -> Cow<'_, str> {
     let upper = word.to_ascii_uppercase();
     let known = |name: &str| NAMES.iter().find(|(long, _)| *long == name).map(|(_, short)| *short);

@@ -1,11 +1,12 @@
-//! A cron as people type it, made into the text that is stored.
+//! Normalises a user's cron input into the text that is stored.
 //!
-//! What the calendar reads is stored as it came. What it does not read and can mean one thing only (full-width signs,
-//! `MONDAY`, `GMT+8`) is spelled as every release reads it. The rest is refused, with what to write instead. One kind of
-//! text is refused though the calendar reads it: [weekdays] in digits that two dialects count differently.
+//! Valid input is stored unchanged. Invalid but unambiguous input (full-width characters, `MONDAY`, `GMT+8`)
+//! is rewritten into a spelling that every release can parse. Anything else is rejected with a suggestion.
+//! One kind of valid input is rejected too: numeric [weekdays] that mean different days in different
+//! dialects.
 //!
-//! Jobs that are stored never come here: what was once accepted keeps its meaning. Expression and zone are apart, since an
-//! update may name only one of them.
+//! Stored jobs are never normalised again, so an accepted expression keeps its meaning. The expression and
+//! the time zone are handled separately, because an update may change only one of them.
 
 mod advice;
 mod crontab;
@@ -21,13 +22,14 @@ use crate::domain::{CronSchedule, FieldError};
 pub use weekdays::weekday_note;
 pub use zone::typed_zone;
 
-/// A full-width sign has three bytes and stands for one. What is longer is not looked at for advice.
+/// The longest input that is normalised. It exceeds the stored limit because a full-width character takes
+/// three bytes and becomes one.
 const TYPED_BYTES_MAX: usize = 4 * EXPRESSION_BYTES_MAX;
 
-/// Expression and zone as they are stored.
+/// Returns the schedule with its expression and time zone in their stored form.
 ///
 /// # Errors
-/// All that is wrong, as `cron.expression` and `cron.time_zone`, with what to write.
+/// Returns the errors for both `cron.expression` and `cron.time_zone`, with suggestions.
 pub fn typed(cron: &CronSchedule) -> Result<CronSchedule, Vec<FieldError>> {
     match (typed_expression(&cron.expression), typed_zone(&cron.time_zone)) {
         (Ok(expression), Ok(time_zone)) => Ok(CronSchedule { expression, time_zone, dst: cron.dst }),
@@ -35,10 +37,10 @@ pub fn typed(cron: &CronSchedule) -> Result<CronSchedule, Vec<FieldError>> {
     }
 }
 
-/// An expression as it is stored.
+/// Returns an expression in its stored form.
 ///
 /// # Errors
-/// One [`FieldError`] for `cron.expression` that says what to write.
+/// Returns a [`FieldError`] for `cron.expression` with a suggestion.
 pub fn typed_expression(text: &str) -> Result<String, FieldError> {
     if text.len() > TYPED_BYTES_MAX {
         return CronExpression::parse(text).map(|_| text.to_owned());
@@ -57,7 +59,7 @@ pub fn typed_expression(text: &str) -> Result<String, FieldError> {
     }
 }
 
-/// Whether a text can be stored as it is.
+/// Returns whether `text` can be stored unchanged.
 fn reads(text: &str) -> bool {
     CronExpression::parse(text).is_ok_and(|cron| weekdays::check(&cron).is_ok())
 }
@@ -109,7 +111,7 @@ mod tests {
             ("0 0 9 ? * 6 #3", "0 0 9 ? * 6#3"),
         ] {
             assert_eq!(typed_expression(text).as_deref(), Ok(stored), "{text}");
-            assert_eq!(typed_expression(stored).as_deref(), Ok(stored), "it is stored once and for all");
+            assert_eq!(typed_expression(stored).as_deref(), Ok(stored), "normalisation is idempotent");
             assert!(CronExpression::parse(stored).is_ok());
         }
     }
@@ -153,7 +155,7 @@ mod tests {
             ("0 0 9 1 * MON", "restricts both"),
             ("0 61 * * * ?", "minute \"61\""),
             ("@reboot", "a cluster does not reboot"),
-            ("TZ=UTC 0 9 * * *", "has a zone in front"),
+            ("TZ=UTC 0 9 * * *", "starts with a time zone"),
         ] {
             assert!(refusal(text).contains(problem), "{text}: {}", refusal(text));
         }

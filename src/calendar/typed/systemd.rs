@@ -35,7 +35,8 @@ fn is_time(word: &str) -> bool {
     word.contains(':') && is_numeric(word)
 }
 
-/// `*-*-01` or `2031-02~03`. Two cron ranges such as `1-5,7-9` have no year in front.
+/// Matches dates such as `*-*-01` or `2031-02~03`. Cron ranges such as `1-5,7-9` do not match, because they
+/// do not start with a year.
 fn is_full_date(word: &str) -> bool {
     let parts: Vec<&str> = word.split(['-', '~']).collect();
     matches!(parts[..], [year, _, _] if year == "*" || year.len() >= 4) && is_numeric(word)
@@ -45,7 +46,7 @@ fn is_numeric(word: &str) -> bool {
     word.chars().all(|c| c.is_ascii_digit() || "*,./:-~".contains(c))
 }
 
-/// Five fields if the second is 0 and the year is open, otherwise Quartz.
+/// Translates to five fields if the second is 0 and any year matches, and otherwise to Quartz.
 fn translate(mut words: &[&str]) -> Option<String> {
     let mut take = |is_it: fn(&str) -> bool, default: &str| match words.split_first() {
         Some((word, rest)) if is_it(word) => {
@@ -67,7 +68,8 @@ fn translate(mut words: &[&str]) -> Option<String> {
     let day = from_end.map_or(day, |days| if days == 0 { "L".into() } else { format!("L-{days}") });
     let (hour, minute, second) = (time.next()?, time.next()?, time.next().unwrap_or_else(|| "0".into()));
     let weekday = field(weekday.trim_end_matches(',')).to_ascii_uppercase();
-    // systemd wants both the day and the weekday to match; cron is satisfied with either.
+    // systemd requires both the day and the weekday to match, but cron requires only one, so that case cannot
+    // be translated.
     if !words.is_empty() || date.next().or(time.next()).is_some() || day != "*" && weekday != "*" {
         return None;
     }
@@ -79,7 +81,7 @@ fn translate(mut words: &[&str]) -> Option<String> {
     Some(format!("{second} {minute} {hour} {day} {month} {weekday}{year}"))
 }
 
-/// `08..17/02` as `8-17/2`.
+/// Converts a field to cron syntax: `08..17/02` becomes `8-17/2`.
 fn field(text: &str) -> String {
     let without_zeros = |part: &str| {
         let digits = part.trim_end_matches([',', '-', '/']);

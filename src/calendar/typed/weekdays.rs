@@ -1,13 +1,14 @@
-//! Weekdays in digits, where nobody can tell who counts them.
+//! Detects numeric weekdays whose dialect is ambiguous.
 //!
-//! `0 0 9 * * 1-5` has six fields, as Quartz, whose 1 is Sunday. But Quartz wants a `?` in one of the day fields, and all who
-//! take six fields without it (Spring, Go's and JavaScript's crons) count from 0, so that it means Monday to Friday to them.
+//! `0 0 9 * * 1-5` has six fields like Quartz, where 1 is Sunday. However, Quartz requires a `?` in one of
+//! the day fields. The libraries that accept six fields without it (Spring and the Go and JavaScript crons)
+//! count from 0, so there it means Monday to Friday.
 
 use super::super::expression::{CronExpression, Form};
 use super::super::field::{Dialect, WEEKDAYS};
 use crate::domain::FieldError;
 
-/// Refuses weekdays that are other days from 0 than from 1, if nothing says who counts.
+/// Rejects weekdays whose meaning depends on the dialect, unless a `?` identifies the expression as Quartz.
 pub(super) fn check(cron: &CronExpression) -> Result<(), FieldError> {
     let Form::Wall(fields_and_wall) = &cron.form else { return Ok(()) };
     let is_quartz = fields_and_wall.0.day_of_month.rewritten == "?";
@@ -44,7 +45,7 @@ fn dialect_dependent(cron: &CronExpression) -> Option<&str> {
     }
 }
 
-/// The field with names for its numbers: `1-5/2` is `MON-FRI/2` or `SUN-THU/2`.
+/// Replaces the numbers in a weekday field with names: `1-5/2` becomes `MON-FRI/2` or `SUN-THU/2`.
 pub(super) fn named(field: &str, dialect: Dialect) -> String {
     let item = |item: &str| {
         let (days, rest) = item.split_at(item.find(['/', '#']).unwrap_or(item.len()));
@@ -54,7 +55,7 @@ pub(super) fn named(field: &str, dialect: Dialect) -> String {
     field.split(',').map(item).collect::<Vec<_>>().join(",")
 }
 
-/// `6L` keeps its `L`; what is no number stays.
+/// Replaces one number with its name and keeps a suffix such as `L`. Other text is unchanged.
 fn name(day: &str, dialect: Dialect) -> String {
     let (number, rest) = day.split_at(day.find(|c: char| !c.is_ascii_digit()).unwrap_or(day.len()));
     let number = number.parse::<usize>().ok();
@@ -70,7 +71,7 @@ mod tests {
     use super::*;
 
     fn refusal(text: &str) -> Option<String> {
-        check(&CronExpression::parse(text).expect("the calendar reads it")).err().map(|wrong| wrong.problem)
+        check(&CronExpression::parse(text).expect("the expression parses")).err().map(|wrong| wrong.problem)
     }
 
     #[test]

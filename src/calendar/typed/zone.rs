@@ -1,13 +1,14 @@
-//! Time zones as people write them: by an offset, by the letters that `date` shows, by Windows' names.
+//! Normalises time zones that are written as offsets, and suggests IANA names for abbreviations and Windows
+//! names.
 //!
-//! IANA counts the zones `Etc/GMT+8` the other way round than everybody else: that one is eight hours *behind* UTC. So an
-//! offset is stored as `Etc/GMT-8` where somebody writes `GMT+8`, and no advice names a zone with a number in it.
+//! IANA's `Etc/GMT` zones have inverted signs: `Etc/GMT+8` is eight hours *behind* UTC. The input `GMT+8` is
+//! therefore stored as `Etc/GMT-8`, and suggestions never name a zone that contains a number.
 
 use super::super::zone::find;
 use super::letters;
 use crate::domain::FieldError;
 
-/// Offsets in minutes that are no whole hours, and a place that has each all year round.
+/// Offsets in minutes that are not whole hours, each with a zone that uses it all year.
 const PLACES: [(i32, &str); 8] = [
     (-570, "Pacific/Marquesas"),
     (210, "Asia/Tehran"),
@@ -19,7 +20,7 @@ const PLACES: [(i32, &str); 8] = [
     (570, "Australia/Darwin"),
 ];
 
-/// Names that are no IANA zones, or that several regions use, and what to write.
+/// Names that are ambiguous or are not IANA zones, with the suggested replacement.
 const OTHER_NAMES: [(&str, &str); 33] = [
     ("cst", "Asia/Shanghai for China, America/Chicago for America"),
     ("cst-8", "Asia/Shanghai"),
@@ -56,10 +57,11 @@ const OTHER_NAMES: [(&str, &str); 33] = [
     ("eastern standard time", "America/New_York"),
 ];
 
-/// A zone as it is stored: as it was typed, or by the name that every release knows for an offset.
+/// Returns a time zone in its stored form. An IANA name is unchanged, and an offset becomes a name that every
+/// release knows.
 ///
 /// # Errors
-/// A [`FieldError`] for `cron.time_zone` that says what to write.
+/// Returns a [`FieldError`] for `cron.time_zone` with a suggestion.
 pub fn typed_zone(text: &str) -> Result<String, FieldError> {
     let unknown = match find(text) {
         Ok(_) => return Ok(text.to_owned()),
@@ -77,12 +79,12 @@ pub fn typed_zone(text: &str) -> Result<String, FieldError> {
     }
     let lower = plain.to_lowercase();
     match OTHER_NAMES.iter().find(|(name, _)| *name == lower) {
-        Some((_, write)) => Err(refused(format!("{plain:?} is not the name of one zone; write {write}"))),
+        Some((_, write)) => Err(refused(format!("{plain:?} is not an IANA time zone name; write {write}"))),
         None => Err(unknown),
     }
 }
 
-/// `GMT8`, and the `GMT 8` that a URL makes of `GMT+8`, with the sign that they lack.
+/// Adds the missing sign to `GMT8`, or to `GMT 8`, which is the result of URL-decoding `GMT+8`.
 fn with_sign(text: &str) -> Option<String> {
     let (name, hours) = text.split_at(text.find(|c: char| c.is_ascii_digit())?);
     let signed = format!("{}+{hours}", name.trim());
@@ -97,16 +99,16 @@ fn at_offset(text: &str, minutes: i32) -> Result<String, FieldError> {
     let place = PLACES.iter().find(|(offset, _)| *offset == minutes);
     match (minutes / 60, minutes % 60, place) {
         (0, 0, _) => Ok("UTC".into()),
-        // IANA has these and no others.
+        // IANA defines `Etc/GMT` zones only for this range.
         (hours @ -12..=14, 0, _) => Ok(format!("Etc/GMT{:+}", -hours)),
-        (_, _, Some((_, place))) => Err(refused(format!("{text:?} has no name of its own; write {place}"))),
+        (_, _, Some((_, place))) => Err(refused(format!("{text:?} is not a whole-hour offset; write {place}"))),
         (_, _, None) => {
-            Err(refused(format!("{text:?} is the time of no place; give an IANA name such as Asia/Shanghai")))
+            Err(refused(format!("{text:?} is not a supported offset; give an IANA name such as Asia/Shanghai")))
         }
     }
 }
 
-/// Minutes ahead of UTC: of `GMT+8`, `utc+08:00`, `+0800`, `-3:30`.
+/// Parses an offset such as `GMT+8`, `utc+08:00`, `+0800` or `-3:30` into minutes ahead of UTC.
 fn offset(text: &str) -> Option<i32> {
     let upper = text.to_ascii_uppercase();
     let prefix = ["GMT", "UTC", "UT"].into_iter().find_map(|prefix| upper.strip_prefix(prefix));
@@ -140,7 +142,7 @@ mod tests {
         typed_zone(text).expect_err(text).problem
     }
 
-    /// Seconds ahead of UTC in the year 2031.
+    /// Returns the zone's offset in seconds ahead of UTC at the start of 2031.
     fn ahead(zone: &str) -> i32 {
         let instant = jiff::Timestamp::from_second(1_925_000_000).expect("a time");
         find(zone).expect(zone).to_offset(instant).seconds()
@@ -181,7 +183,7 @@ mod tests {
 
     #[test]
     fn offsets_that_are_no_whole_hours_name_a_place_that_has_them() {
-        assert_eq!(refusal("GMT+5:30"), "\"GMT+5:30\" has no name of its own; write Asia/Kolkata");
+        assert_eq!(refusal("GMT+5:30"), "\"GMT+5:30\" is not a whole-hour offset; write Asia/Kolkata");
         for (minutes, place) in PLACES {
             assert_eq!(ahead(place), minutes * 60, "{place}");
         }

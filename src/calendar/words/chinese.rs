@@ -1,4 +1,4 @@
-//! A cron schedule in Chinese: from the year down to the second, as dates are said there.
+//! Describes a cron schedule in Chinese, in the customary order from the year down to the second.
 
 use super::{
     TIMES_SPELLED_MAX, YEARS_SPELLED_MAX, bits, even_step, from_monday, plain_values, runs, span_parts,
@@ -13,7 +13,7 @@ use crate::calendar::wall::{Wall, Years};
 const WEEKDAYS: [&str; 7] = ["星期日", "星期一", "星期二", "星期三", "星期四", "星期五", "星期六"];
 const ORDINALS: [&str; 5] = ["一", "二", "三", "四", "五"];
 const UNITS: [&str; 4] = ["天", "小时", "分钟", "秒"];
-/// Between numbers, and between names.
+/// The range separators for numbers and for names.
 const TO: [&str; 2] = [" 至 ", "至"];
 
 pub(super) fn words(cron: &PreparedCron) -> String {
@@ -56,7 +56,7 @@ fn times(wall: &Wall, daily: bool) -> String {
     parts.join("，")
 }
 
-/// `每 5 分钟`, `第 3、10 至 20 分`.
+/// Describes the minutes or seconds: `每 5 分钟` or `第 3、10 至 20 分`.
 fn unit(values: u64, span: &str, at: &str) -> String {
     match even_step(values) {
         Some(1) => format!("每{span}"),
@@ -120,7 +120,7 @@ fn years(wall: &Wall) -> Option<String> {
     Some(format!("{} 年", shown.join("、")))
 }
 
-/// `3、10 至 20`.
+/// Formats a list of numbers, such as `3、10 至 20`.
 fn numbers(values: &[u32]) -> String {
     runs(values, TO[0], |value| value.to_string()).join("、")
 }
@@ -156,7 +156,7 @@ mod tests {
         for (expression, words) in cases {
             let schedule =
                 CronSchedule { expression: expression.into(), time_zone: "UTC".into(), dst: DstRule::Auto };
-            let cron = PreparedCron::new(&schedule).expect("it is right");
+            let cron = PreparedCron::new(&schedule).expect("the schedule is valid");
             assert_eq!(cron.words_in("zh-CN"), words, "{expression}");
             assert_eq!(cron.words_in("ZH"), words, "{expression}");
             assert_eq!(cron.words_in("de"), cron.words(), "{expression}");
