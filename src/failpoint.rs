@@ -1,10 +1,12 @@
-//! Places where a test may make a process panic or sleep: between two steps of which a crash must not tear the promise.
+//! Failpoints: named points at which a test can make the process panic or sleep. Each lies between two steps
+//! where a crash must not violate a guarantee.
 //!
-//! Only a build with the feature `failpoints` has them; elsewhere [`failpoint!`] is nothing. `FAILPOINTS` says what
-//! happens where, in the syntax of the crate `fail`: `log::after_sync=1%panic;leader::before_push=20*off->panic`. In such a
-//! build a panic anywhere ends the process, as a crash would. `raftsman failpoints` of such a build lists the places.
+//! They exist only with the `failpoints` feature; otherwise [`failpoint!`] expands to nothing. The
+//! `FAILPOINTS` environment variable configures them in the syntax of the `fail` crate:
+//! `log::after_sync=1%panic;leader::before_push=20*off->panic`. With the feature, any panic ends the process
+//! like a crash, and `raftsman failpoints` lists the failpoints.
 
-/// A place that a test may name; see the module.
+/// Declares a failpoint. See the module documentation.
 #[cfg(feature = "sdk")]
 macro_rules! failpoint {
     ($name:literal) => {
@@ -15,55 +17,55 @@ macro_rules! failpoint {
 #[cfg(feature = "sdk")]
 pub(crate) use failpoint;
 
-/// All places and what has happened there.
+/// The name of every failpoint, with a description of the state at that point.
 #[cfg(any(test, feature = "failpoints"))]
 pub const PLACES: &[(&str, &str)] = &[
     (
         "hand_over::before_take_over",
-        "a survivor knows that the leader's process is gone, and has not asked to lead",
+        "a follower detected that the leader's process ended and has not started an election",
     ),
-    ("leader::before_completed_ack", "results are committed, their TaskTracker was not told"),
-    ("leader::before_plan_goes_on", "a plan is applied, its effects were not looked at"),
-    ("leader::before_propose", "an entry is closed and not handed to consensus"),
-    ("leader::before_push", "a dispatch is committed, nothing was pushed"),
-    ("leader::before_recover", "this node is elected, and has not looked into its tables"),
-    ("leader::before_redispatch", "a TaskTracker's executions are taken back, and are not dispatched again"),
-    ("leader::before_reply", "a request and its answer are committed, the caller was not told"),
-    ("leader::before_step_down", "leadership is lost, nobody was told"),
-    ("leader::before_terminate", "a cancel is committed, the TaskTracker was not told to stop"),
-    ("leader::before_welcome", "a hello is committed, its TaskTracker was not answered"),
-    ("leader::recovered", "the leader knows what there is, and has proposed nothing"),
+    ("leader::before_completed_ack", "results are committed but not acknowledged to their TaskTracker"),
+    ("leader::before_plan_goes_on", "a plan is applied but its effects are not processed"),
+    ("leader::before_propose", "an entry is complete but not proposed to Raft"),
+    ("leader::before_push", "a dispatch is committed but not pushed to a TaskTracker"),
+    ("leader::before_recover", "this node is elected but has not read its tables"),
+    ("leader::before_redispatch", "a TaskTracker's executions are reclaimed but not dispatched again"),
+    ("leader::before_reply", "a request and its response are committed but the response is not sent"),
+    ("leader::before_step_down", "leadership is lost but no caller is notified"),
+    ("leader::before_terminate", "a cancel is committed but the stop order is not sent to the TaskTracker"),
+    ("leader::before_welcome", "a hello is committed but the welcome is not sent to the TaskTracker"),
+    ("leader::recovered", "the leader has recovered its state and has proposed nothing"),
     ("log::after_ack", "entries are acknowledged"),
-    ("log::after_append", "entries can be read and are not written"),
-    ("log::after_purge", "old entries are gone from the log"),
+    ("log::after_append", "entries are readable but not written"),
+    ("log::after_purge", "old entries are purged from the log"),
     ("log::after_sync", "entries are synced and not acknowledged"),
-    ("log::before_append", "entries came and cannot be read yet"),
-    ("log::before_purge", "old entries may go and are still there"),
+    ("log::before_append", "entries are received but not yet readable"),
+    ("log::before_purge", "old entries can be purged but are still in the log"),
     ("log::before_sync", "entries are written, a sync begins"),
-    ("log::before_truncate", "entries that another leader overruled are still there"),
-    ("snapshot::after_current", "an installed snapshot is the state, the process does not use it yet"),
-    ("snapshot::after_rename", "a snapshot has its name"),
-    ("snapshot::before_build", "a snapshot was asked for"),
-    ("snapshot::before_current", "a snapshot is ready to be the state, and is not"),
-    ("snapshot::before_install", "a snapshot arrived and is verified"),
-    ("snapshot::before_rename", "a snapshot is on disk without its name"),
+    ("log::before_truncate", "entries that conflict with a newer leader's log are not yet truncated"),
+    ("snapshot::after_current", "an installed snapshot is the current state on disk but not yet in use"),
+    ("snapshot::after_rename", "a snapshot has its final name"),
+    ("snapshot::before_build", "a snapshot is requested but not built"),
+    ("snapshot::before_current", "a snapshot is ready to become the current state"),
+    ("snapshot::before_install", "a snapshot is received and verified"),
+    ("snapshot::before_rename", "a snapshot is on disk under a temporary name"),
     ("snapshot::before_save", "a snapshot's tables are linked, its manifest is not written"),
-    ("state::after_apply", "an entry shows in the tables, nobody heard of it"),
-    ("state::after_flush", "what was written is durable"),
-    ("state::after_layer_write", "a layer is written, the log may not forget it yet"),
+    ("state::after_apply", "an entry is visible in the tables but no listener is notified"),
+    ("state::after_flush", "the written data is durable"),
+    ("state::after_layer_write", "a write buffer is written but its log entries cannot be purged yet"),
     ("state::before_apply", "an entry is committed and not applied"),
-    ("state::before_flush", "layers are written, they are about to be made durable"),
-    ("state::before_layer_write", "a layer is sealed and not written"),
-    ("state::before_reply", "an entry is applied, its proposer was not told"),
-    ("state::mid_batch", "an entry is done, the next of its batch is not"),
-    ("tracker::after_forget", "an acknowledged result is gone from the FailStore"),
+    ("state::before_flush", "write buffers are written but not yet durable"),
+    ("state::before_layer_write", "a write buffer is sealed but not written"),
+    ("state::before_reply", "an entry is applied but its proposer has no reply"),
+    ("state::mid_batch", "an entry is applied but the next one in its batch is not"),
+    ("tracker::after_forget", "an acknowledged result is deleted from the FailStore"),
     ("tracker::after_keep", "results are in the FailStore and were not sent"),
     ("tracker::before_forget", "a result is acknowledged and still in the FailStore"),
-    ("tracker::before_keep", "a result is not in the FailStore"),
-    ("tracker::before_send", "a message is about to go to the cluster"),
-    ("tracker::ended", "user code has ended, nothing was done about it"),
-    ("vote::after_save", "a vote is durable and was not given"),
-    ("vote::before_save", "a vote was asked for and is not written"),
+    ("tracker::before_keep", "a result is not yet saved in the FailStore"),
+    ("tracker::before_send", "a message is about to be sent to the cluster"),
+    ("tracker::ended", "user code has returned but its outcome is not processed"),
+    ("vote::after_save", "a vote is durable but not sent"),
+    ("vote::before_save", "a vote is requested but not written"),
 ];
 
 #[cfg(test)]
@@ -85,7 +87,7 @@ mod tests {
         }
     }
 
-    /// The names in the sources, in their order.
+    /// Returns the sorted names of the failpoints in the source files.
     fn names() -> Vec<String> {
         let mut found = Vec::new();
         sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut found);
@@ -104,7 +106,7 @@ mod tests {
     #[test]
     fn every_failpoint_is_at_one_place_and_described() {
         let described: Vec<&str> = PLACES.iter().map(|(name, _)| *name).collect();
-        assert_eq!(names(), described, "the names in the sources, and those of PLACES");
+        assert_eq!(names(), described, "FAILPOINTS must list exactly the failpoints in the source files");
         assert_eq!(described.iter().collect::<BTreeSet<_>>().len(), described.len());
         assert!(described.len() >= 30, "only {} failpoints", described.len());
     }

@@ -1,30 +1,33 @@
-//! Bugs that are planted to show that the tests see: each breaks one promise, and each has the checker that must notice.
+//! Planted bugs, which prove that the tests detect real faults. Each bug violates one guarantee and names the
+//! checker that must detect it.
 //!
-//! Only a build with the feature `planted-bugs` has them, and of that build a process has the one that
-//! `RAFTSMAN_PLANTED_BUG` names. What is shipped has none: without the feature [`is`] is `false` at compile time. A bug
-//! that no checker notices is a hole in the tests.
+//! They exist only with the `planted-bugs` feature, and a process enables only the bug that
+//! `RAFTSMAN_PLANTED_BUG` names. Release builds contain none: without the feature, [`is`] is `false` at
+//! compile time. A bug that no checker detects is a gap in the tests.
 //!
-//! `cargo test --no-default-features --features machine,planted-bugs --lib sim::planted` looks for those that the seeded
-//! world must see; `raftsman planted-bugs` lists all. Not here: the places where they are planted, which say so.
+//! `cargo test --no-default-features --features machine,planted-bugs --lib sim::planted` searches for the
+//! bugs that the state machine simulation must detect, and `raftsman planted-bugs` lists all bugs. Search for
+//! `planted::is` to find their implementations.
 
 #[cfg(feature = "planted-bugs")]
 use std::cell::Cell;
 #[cfg(feature = "planted-bugs")]
 use std::sync::LazyLock;
 
-/// Names the bug that a process has.
+/// The environment variable that selects the planted bug of a process.
 #[cfg(feature = "planted-bugs")]
 pub const VARIABLE: &str = "RAFTSMAN_PLANTED_BUG";
 
-/// Where a bug is to be found.
+/// The test suite that must detect a bug.
 #[cfg(any(test, feature = "planted-bugs"))]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
-    /// The seeded world: machine, dispatcher, planner (`src/sim`).
+    /// The seeded simulation of the state machine, dispatcher and planner (`src/sim`).
     World,
-    /// Real processes, since the world has no SDK, no disk and no quorum (`jst run`).
+    /// Real processes (`jst run`), for bugs in the SDK, the disk or the quorum, which the `World` suite does
+    /// not include.
     Process,
-    /// The whole cluster in one process, on a disk that can lose what was not synced.
+    /// The simulation of a whole cluster in one process, on disks that can lose unsynced writes.
     Simulation,
     /// The SDK against fake JobTrackers (`src/client/fail_store/planted.rs`).
     Sdk,
@@ -42,18 +45,18 @@ impl Lane {
     }
 }
 
-/// What is known of a bug.
+/// The description of a planted bug.
 #[cfg(any(test, feature = "planted-bugs"))]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Planting {
     pub bug: Bug,
     pub name: &'static str,
-    /// Of docs/reference/guarantees.md.
+    /// The number of the violated guarantee in docs/reference/guarantees.md.
     pub promise: u8,
-    /// The faults of LTS that it is, such as `W1`; empty if it is none.
+    /// The LTS defects that the bug reproduces, as numbered in docs/internals/lts-parity.md, or empty.
     pub lts: &'static str,
     pub lane: Lane,
-    /// The checker that must notice it.
+    /// The checker that must detect the bug.
     pub checker: &'static str,
     pub breaks: &'static str,
 }
@@ -66,7 +69,7 @@ macro_rules! bugs {
             $(#[doc = $breaks] $bug,)*
         }
 
-        /// All bugs, by promise.
+        /// All planted bugs, ordered by guarantee.
         #[cfg(any(test, feature = "planted-bugs"))]
         pub const ALL: &[Planting] = &[$(Planting {
             bug: Bug::$bug,
@@ -82,123 +85,134 @@ macro_rules! bugs {
 
 bugs! {
     LogNotSynced "log_not_synced" promise 1 lts "" Process "B1":
-        "The Raft log acknowledges entries that it did not sync.";
+        "The Raft log acknowledges entries before it syncs them.";
     VoteNotSynced "vote_not_synced" promise 1 lts "" Simulation "M1":
-        "A vote is given before it is on disk, so that a power cut takes it back.";
+        "A vote is granted before it is on disk, so a power failure can erase it.";
     HalfABatch "half_a_batch" promise 1 lts "W9" World "B1":
-        "The last job of a batch is accepted and not stored.";
+        "The last job of a batch is accepted but not stored.";
     FlushOmitsExecuting "flush_omits_executing" promise 1 lts "" World "B1":
-        "Layers reach the disk without the runs that execute.";
+        "Write buffers are flushed without the executing runs.";
     ReplaceStartsNothing "replace_starts_nothing" promise 1 lts "W13" World "B1":
-        "A job that is replaced has neither its old runs nor new ones.";
+        "Replacing a job removes its old runs and creates no new ones.";
     ApplySeesLocalState "apply_sees_local_state" promise 1 lts "" World "A1":
-        "What apply writes depends on how far this node's own disk is.";
+        "The rows that apply writes depend on how much this node has flushed to its own disk.";
     RipensEarly "ripens_early" promise 2 lts "" World "K2":
-        "A run is ready a second before it is due.";
+        "A run becomes ready one second before it is due.";
     MisfiresAllRun "misfires_all_run" promise 2 lts "" World "K4":
-        "After an outage every missed instant runs, whatever the misfire policy says.";
+        "After an outage, every missed occurrence runs regardless of the misfire policy.";
     PlanFromTheClock "plan_from_the_clock" promise 2 lts "W11" World "K1":
-        "The calendar goes on from the leader's present instead of the last planned instant.";
+        "Planning continues from the leader's current time instead of the last planned occurrence.";
     NewCronNotPlanned "new_cron_not_planned" promise 2 lts "W12" World "K1":
-        "A new cron is stored, and nobody is told that it needs a plan.";
+        "A new cron job is stored, but the planner is not notified.";
     PlanOfAnOldRevision "plan_of_an_old_revision" promise 2 lts "W14" World "K1":
-        "A plan is taken in whatever the job has become since it was made.";
+        "A plan is accepted although the job has changed since the plan was computed.";
     HopelessCronAccepted "hopeless_cron_accepted" promise 2 lts "W19" Process "K1":
-        "A cron that never fires again is accepted.";
+        "A cron expression with no future occurrence is accepted.";
     EndlessRepeatEnds "endless_repeat_ends" promise 2 lts "W23" World "K5":
-        "A repeat job without an end is gone after its first run.";
+        "An unlimited repeat job ends after its first run.";
     CompletionWithoutNextCycle "completion_without_next_cycle" promise 2 lts "W10" World "K1":
-        "A run of a periodic job ends, and its rhythm does not hear of it.";
+        "A run of a periodic job ends, but the job's recurrence is not updated.";
     RunsNamedByTheSecond "runs_named_by_the_second" promise 2 lts "W24" World "K1":
-        "Two instants within one second get the same run.";
+        "Two occurrences within one second get the same run id.";
     CompleteByRun "complete_by_run" promise 3 lts "W1" World "B3":
-        "A result of an older execution completes the run's current one.";
+        "The result of an earlier execution completes the run's current execution.";
     StaleExecutionIndex "stale_execution_index" promise 3 lts "W2" World "L1":
-        "An execution that has ended still leads to its run, so that taking it back hits the next one.";
+        "A finished execution stays in the execution index, so reclaiming it affects the run's \
+         next execution.";
     BrokenStreamIsDeath "broken_stream_is_death" promise 3 lts "W4" World "L5":
-        "A TaskTracker whose connection broke counts as gone at once.";
+        "A TaskTracker is declared offline as soon as its connection breaks.";
     NewLeaderGivesNoGrace "new_leader_gives_no_grace" promise 3 lts "W5" World "L5":
-        "A new leader takes every TaskTracker that it has not heard yet for gone.";
+        "A new leader declares TaskTrackers offline without giving them time to reconnect.";
     OldPushesAreUndone "old_pushes_are_undone" promise 3 lts "W6" World "L1":
-        "A timer puts executions back to ready although a TaskTracker has them.";
+        "A timer makes runs ready again while a TaskTracker is still executing them.";
     ReadyEntryStays "ready_entry_stays" promise 3 lts "W9" World "L1":
-        "A run that was dispatched stays in the ready queue too.";
+        "A dispatched run also stays in the ready queue.";
     IdsRestart "ids_restart" promise 3 lts "" World "L1":
-        "Ids, and with them fencing tokens, start again from time to time.";
+        "Ids, and therefore fencing tokens, periodically restart from a lower value.";
     PreviousCycleIgnored "previous_cycle_ignored" promise 3 lts "" World "L1":
-        "An instant runs while the previous cycle of its job executes.";
+        "An occurrence starts while the job's previous run is still executing.";
     HeartbeatWithoutQuorum "heartbeat_without_quorum" promise 3 lts "" Process "L4":
-        "A leader answers heartbeats without asking whether it still leads.";
+        "A leader acknowledges heartbeats without confirming that it is still the leader.";
     StopWorkingNever "stop_working_never" promise 3 lts "" Process "L4":
-        "A TaskTracker that is cut off works on (LTS's StopWorkingMonitor was inverted).";
+        "A partitioned TaskTracker keeps running its jobs (LTS's StopWorkingMonitor had an \
+         inverted condition).";
     OwedResultsReclaimed "owed_results_reclaimed" promise 4 lts "W3" World "B3":
-        "A restarted TaskTracker's hello is not read for the results that it still owes.";
+        "The unacknowledged results that a restarted TaskTracker lists in its hello are ignored.";
     FirstResultForAll "first_result_for_all" promise 4 lts "" World "B3":
-        "All results of a message are taken for what the first of them says.";
+        "The first result in a message is applied to all executions in that message.";
     ReclaimsNotCounted "reclaims_not_counted" promise 4 lts "" World "B4":
-        "A reclaim counts no attempt, so that a job that kills its TaskTrackers goes on for ever.";
+        "Reclaims are not counted, so a job that crashes its TaskTrackers is dispatched \
+         indefinitely.";
     TimeoutFromCreation "timeout_from_creation" promise 4 lts "W22" World "L5":
-        "The run timeout is over when the execution begins, as if it counted from the job's creation.";
+        "The run timeout expires as soon as the execution starts, as if it were measured from \
+         the job's creation.";
     LostPushStaysLost "lost_push_stays_lost" promise 4 lts "W7 W8" Process "B4":
-        "A push that did not arrive is neither repeated nor asked about.";
+        "A lost push is neither resent nor detected.";
     OwedNotReadAtStart "owed_not_read_at_start" promise 4 lts "W17" Process "F1":
-        "A restarted TaskTracker does not look into its FailStore.";
+        "A restarted TaskTracker does not read its FailStore.";
     LaterTermsKeepNoTime "later_terms_keep_no_time" promise 4 lts "W20" Process "L5":
-        "Only the first leader looks for TaskTrackers that are silent; a later one never does.";
+        "Only the first leader checks for silent TaskTrackers; later leaders never do.";
     RetryAfterCancel "retry_after_cancel" promise 5 lts "" World "C1":
-        "A cancelled run that fails is tried again (LTS queued it).";
+        "A cancelled run that fails is retried (LTS requeued it).";
     RetryOfSuspended "retry_of_suspended" promise 5 lts "" World "C5":
-        "A run of a suspended job that fails or is taken back is tried again at once.";
+        "A run of a suspended job is retried immediately after it fails or is reclaimed.";
     SuspendLeavesReady "suspend_leaves_ready" promise 5 lts "W14" World "C5":
-        "A suspend is written down, and the job's ready run stays in its queue.";
+        "A job is marked as suspended, but its ready run stays in the queue.";
     ReplaceRevives "replace_revives" promise 5 lts "" World "C5":
-        "A resubmit that replaces a suspended job revives it (LTS did).";
+        "A submit that replaces a suspended job also resumes it (as in LTS).";
     CancelledWhileExecuting "cancelled_while_executing" promise 5 lts "" World "C3":
-        "CANCELLED is answered though the run executes.";
+        "A cancel returns CANCELLED although the run is still executing.";
     CancelledRunStays "cancelled_run_stays" promise 5 lts "" World "C1":
-        "A ready run survives the cancel of its job.";
+        "A ready run survives the cancellation of its job.";
     ExecutingIsNotFound "executing_is_not_found" promise 5 lts "" World "C3":
-        "NOT_FOUND is answered for a job that executes.";
+        "A cancel returns NOT_FOUND for a job that is executing.";
     TerminateIsSentOnce "terminate_is_sent_once" promise 5 lts "" Process "C4":
-        "An order to stop is not repeated to a TaskTracker that comes back.";
+        "A stop order is not resent to a TaskTracker that reconnects.";
     AnswersNotFlushed "answers_not_flushed" promise 6 lts "W15" World "B2":
-        "The answers to earlier requests do not reach the disk, and so no snapshot.";
+        "Stored responses for request deduplication are not flushed to disk, so snapshots lack \
+         them.";
     FailStoreByTaskId "fail_store_by_task_id" promise 6 lts "W16" Sdk "F2":
-        "A JobClient's FailStore keeps a submission under its task id, so that two node groups overwrite each other.";
+        "A JobClient's FailStore uses the task id as its key, so submissions to two node \
+         groups overwrite each other.";
     FailStoreOfEachStart "fail_store_of_each_start" promise 6 lts "W17" Sdk "F2":
-        "A restarted JobClient has another identity, and does not look into the FailStore of the old one.";
+        "A restarted JobClient gets a new identity and does not read its previous FailStore.";
     ReplayUnderANewKey "replay_under_a_new_key" promise 6 lts "W15" Sdk "F2":
-        "What may have been done before it was saved is sent from the FailStore as a new request.";
+        "A submission that may already have been applied is resent from the FailStore with a \
+         new request id.";
     UnknownToldAsNotApplied "unknown_told_as_not_applied" promise 6 lts "" Simulation "A2":
-        "A command whose leader was deposed is taken for one that was never proposed.";
+        "A command whose leader was deposed is reported as never proposed, although its \
+         outcome is unknown.";
     ReadWithoutQuorum "read_without_quorum" promise 7 lts "" Process "A2":
-        "A linearizable read asks nobody whether this node's tables are recent.";
+        "A linearizable read does not confirm with a quorum that this node's tables are current.";
     ListMissesWaiting "list_misses_waiting" promise 7 lts "" Process "Q1":
-        "A list with a filter for states leaves out jobs that wait for a retry.";
+        "A listing that filters by state omits jobs that are waiting for a retry.";
     ReplacedSessionHasNoEnd "replaced_session_has_no_end" promise 7 lts "" World "N1":
-        "A TaskTracker's new start takes the place of its old one, and the history of nodes does not show that one's end.";
+        "A restarted TaskTracker replaces its old session, but the node history does not \
+         record that session's end.";
     ListPagesByOffset "list_pages_by_offset" promise 7 lts "" World "Q2":
-        "A list goes on after so many rows instead of after the last one.";
+        "A listing is paginated by offset instead of by the last key.";
     NewLeaderDawdles "new_leader_dawdles" promise 8 lts "" Process "V1":
-        "A new leader begins its work fifteen seconds after its election.";
+        "A new leader starts working fifteen seconds after its election.";
     FeedbackNotFlushed "feedback_not_flushed" promise 9 lts "W10" World "B5":
-        "Feedback does not reach the disk with the fate that it tells.";
+        "Feedback is not flushed to disk together with the final state that it reports.";
     FeedbackOfSuccessOnly "feedback_of_success_only" promise 9 lts "W10" World "B5":
-        "Feedback is written where results are taken in, not where runs end, and so not of those that died.";
+        "Feedback is written when a result arrives instead of when a run ends, so runs that \
+         die without a result get none.";
     FailedHandlerIsAcknowledged "failed_handler_is_acknowledged" promise 9 lts "W18" Sdk "B5":
         "A JobClient acknowledges feedback although its handler failed.";
     FailedFeedbackRestsForEver "failed_feedback_rests_for_ever" promise 9 lts "W21" World "B5":
-        "Feedback whose handler failed is not told again for weeks.";
+        "Feedback whose handler failed is not redelivered for weeks.";
 }
 
-/// Whether this bug is planted here.
+/// Returns whether `bug` is enabled, which it never is without the `planted-bugs` feature.
 #[cfg(not(feature = "planted-bugs"))]
 #[inline(always)]
 pub const fn is(_bug: Bug) -> bool {
     false
 }
 
-/// Whether this bug is planted here: in this thread by a test, else in the process by its environment.
+/// Returns whether `bug` is enabled. A bug that a test planted in this thread takes precedence over the
+/// environment variable.
 #[cfg(feature = "planted-bugs")]
 pub fn is(bug: Bug) -> bool {
     HERE.get().or(*CHOSEN) == Some(bug)
@@ -212,26 +226,26 @@ thread_local! {
 #[cfg(feature = "planted-bugs")]
 static CHOSEN: LazyLock<Option<Bug>> = LazyLock::new(|| {
     let name = std::env::var(VARIABLE).ok().filter(|name| !name.is_empty())?;
-    Some(find(&name).unwrap_or_else(|| panic!("{VARIABLE}={name} names no planted bug")).bug)
+    Some(find(&name).unwrap_or_else(|| panic!("{VARIABLE}={name} is not a planted bug; `raftsman planted-bugs` lists them")).bug)
 });
 
-/// The bug of this process.
+/// Returns the bug that the environment variable selects for this process.
 ///
 /// # Panics
-/// If the environment names one that does not exist: a test that believes to have one must not go on without.
+/// Panics if the variable names an unknown bug, so that a test cannot silently run without its bug.
 #[cfg(feature = "planted-bugs")]
 pub fn chosen() -> Option<&'static Planting> {
     let chosen = (*CHOSEN)?;
     ALL.iter().find(|planting| planting.bug == chosen)
 }
 
-/// The bug of this name.
+/// Returns the bug with this name.
 #[cfg(feature = "planted-bugs")]
 pub fn find(name: &str) -> Option<&'static Planting> {
     ALL.iter().find(|planting| planting.name == name)
 }
 
-/// Plants a bug in this thread only, or none.
+/// Plants a bug in the current thread only. `None` removes it.
 #[cfg(feature = "planted-bugs")]
 pub fn plant_here(bug: Option<Bug>) {
     HERE.set(bug);
@@ -259,13 +273,14 @@ mod tests {
         let page = include_str!("../docs/internals/planted-bugs.md");
         let by_hand = page.split(MADE).next().expect("split gives at least one part");
         let mut page = format!(
-            "{by_hand}{MADE}\n| bug | promise | LTS | found in | by | what it breaks |\n|---|---|---|---|---|---|\n"
+            "{by_hand}{MADE}\n| bug | guarantee | LTS | found in | checker | description \
+             |\n|---|---|---|---|---|---|\n"
         );
         for planting in ALL {
             let Planting { name, promise, lts, lane, checker, breaks, .. } = planting;
             let lane = lane.as_str();
             writeln!(page, "| `{name}` | {promise} | {lts} | {lane} | {checker} | {breaks} |")
-                .expect("a String takes everything");
+                .expect("writing to a String cannot fail");
         }
         expect_test::expect_file!["../docs/internals/planted-bugs.md"].assert_eq(&page);
     }
@@ -274,7 +289,7 @@ mod tests {
     #[test]
     fn a_bug_is_planted_in_the_thread_that_asked_and_nowhere_else() {
         plant_here(Some(Bug::RipensEarly));
-        let elsewhere = std::thread::spawn(|| is(Bug::RipensEarly)).join().expect("it does not panic");
+        let elsewhere = std::thread::spawn(|| is(Bug::RipensEarly)).join().expect("the thread does not panic");
         assert!(is(Bug::RipensEarly) && !is(Bug::HalfABatch) && !elsewhere);
         plant_here(None);
         assert!(!is(Bug::RipensEarly));

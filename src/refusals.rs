@@ -1,5 +1,7 @@
-//! Who was turned away: each is counted, and the log tells a source and a reason once a minute, however often they come; of a reason
-//! with several causes, a few.
+//! Counts rejected connections and requests, and rate-limits their log lines.
+//!
+//! Each combination of source and reason is logged at most once a minute. Failed TLS handshakes are logged
+//! separately for a few different causes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,16 +11,17 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// How long a source with a reason is not told again.
+/// The minimum time between log lines for the same source and reason.
 const FOLDED_FOR: Duration = Duration::from_secs(60);
-/// So many sources are told apart; what comes from others meanwhile is only counted.
+/// The maximum number of tracked sources. Rejections from further sources are counted but not logged.
 const SOURCES_MAX: usize = 256;
-/// And so many causes of a source's handshakes: whoever mends one wants to hear of the next.
+/// The maximum number of handshake failure causes logged per source. With more than one, an operator who
+/// fixes one cause sees the next immediately.
 const CAUSES_MAX: usize = 4;
-/// Why a connection in TLS was not made.
+/// The reason for a failed TLS handshake.
 pub const HANDSHAKE: &str = "handshake";
 
-/// What one process refused at its ports.
+/// The counts and the rate-limited log of the connections and requests that this process rejected.
 #[derive(Debug, Default)]
 pub struct Refusals(Mutex<Book>);
 
@@ -28,7 +31,7 @@ struct Book {
     told: BTreeMap<Refused, Told>,
 }
 
-/// From where, the reason, and the cause if there may be several.
+/// The source address, the reason, and the cause if the reason can have several.
 type Refused = (Option<IpAddr>, &'static str, String);
 
 #[derive(Debug)]
@@ -38,7 +41,8 @@ struct Told {
 }
 
 impl Refusals {
-    /// `reason` is one of a few words; `detail` is for people.
+    /// Counts a rejection and logs it unless it is rate-limited. `reason` is one of a few fixed labels and
+    /// `detail` is human-readable.
     pub fn note(&self, from: Option<IpAddr>, reason: &'static str, detail: impl fmt::Display) {
         let cause = if reason == HANDSHAKE { detail.to_string() } else { String::new() };
         if let Some(since) = self.0.lock().note((from, reason, cause), Instant::now()) {
@@ -47,14 +51,15 @@ impl Refusals {
         }
     }
 
-    /// How often each reason was given.
+    /// Returns the number of rejections for each reason.
     pub fn counts(&self) -> Vec<(&'static str, u64)> {
         self.0.lock().counts.iter().map(|(reason, count)| (*reason, *count)).collect()
     }
 }
 
 impl Book {
-    /// How many were not told since the last time, if it is to be told now.
+    /// Counts a rejection. If it should be logged now, returns the number of rejections suppressed since the
+    /// previous log line.
     fn note(&mut self, refused: Refused, now: Instant) -> Option<u64> {
         let (from, reason, _) = refused;
         *self.counts.entry(reason).or_default() += 1;
@@ -92,10 +97,10 @@ mod tests {
         let mut note = |n: u32, reason, cause: &str, now| book.note((from(n), reason, cause.to_owned()), now);
         assert_eq!(note(1, "tls", "", begin), Some(0));
         assert_eq!(note(1, "tls", "", begin), None);
-        assert_eq!(note(1, "token", "", begin), Some(0), "another reason");
+        assert_eq!(note(1, "token", "", begin), Some(0), "a different reason is logged");
         assert_eq!(note(1, "tls", "", begin + FOLDED_FOR), Some(1));
         let causes = (0..100).filter(|n| note(2, HANDSHAKE, &n.to_string(), begin).is_some()).count();
-        assert_eq!(causes, CAUSES_MAX, "another cause is told too, but not each");
+        assert_eq!(causes, CAUSES_MAX, "different causes are logged up to the limit");
         let told = (0..10_000).filter(|n| note(*n, "many", "", begin + FOLDED_FOR).is_some()).count();
         assert!(told < SOURCES_MAX, "{told}");
         assert_eq!(book.counts["many"], 10_000);

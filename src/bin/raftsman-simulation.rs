@@ -1,4 +1,5 @@
-//! Whole clusters from seeds: all of it is `raftsman::sim`.
+//! The binary that simulates whole clusters deterministically from seeds. The implementation is in
+//! `raftsman::sim`.
 
 use std::process::ExitCode;
 

@@ -1,22 +1,25 @@
-//! Everything that reads bytes of strangers, by name, for a fuzzer: `jepsen-style-tests/fuzz/README.md`.
+//! The list of fuzz targets, which cover all code that parses untrusted input. See
+//! `jepsen-style-tests/fuzz/README.md`.
 //!
-//! A target is one function for any bytes. It returns whatever they are; if it panics, or takes much more memory than its
-//! input, or the state that the input asks for, explains, something is wrong. The functions live beside the code that they try. `tests` replays the corpora and mutates
-//! them in every `cargo test`; `jepsen-style-tests/fuzz` runs them guided by coverage.
+//! A target is a function that must return for any input. It fails if it panics or uses much more memory than
+//! the input, and the state that the input creates, can justify. Each function lives beside the code that it
+//! tests. `tests` replays and mutates the corpora in every `cargo test`; `jepsen-style-tests/fuzz` runs
+//! coverage-guided fuzzing.
 
 #[cfg(test)]
 mod tests;
 
-/// One way in.
+/// A fuzz target.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Also the name of its corpus' directory.
+    /// The name of the target and of its corpus directory.
     pub name: &'static str,
-    /// Tells how many bytes of rows the input made the machine keep, roughly; 0 where input is only read.
+    /// Runs the target. Returns the approximate bytes of rows that the state machine stored, or 0 if the
+    /// target only parses.
     pub run: fn(&[u8]) -> usize,
 }
 
-/// A target that keeps nothing.
+/// Wraps a target that only parses its input and stores no rows.
 macro_rules! reads {
     ($run:path) => {
         |data| {
@@ -26,7 +29,7 @@ macro_rules! reads {
     };
 }
 
-/// The targets of the features that are compiled in.
+/// Returns the targets of the enabled Cargo features.
 pub fn targets() -> Vec<Target> {
     let mut targets = Vec::new();
     let mut add = |name, run: fn(&[u8]) -> usize| targets.push(Target { name, run });
@@ -71,8 +74,8 @@ pub fn targets() -> Vec<Target> {
 /// Runs one of [`targets`] on `data`.
 ///
 /// # Panics
-/// If the target finds something, or there is none of this name.
+/// Panics if the target finds a bug or if no target has this name.
 pub fn run(name: &str, data: &[u8]) {
     let target = targets().into_iter().find(|target| target.name == name);
-    (target.unwrap_or_else(|| panic!("there is no target {name:?}")).run)(data);
+    (target.unwrap_or_else(|| panic!("unknown fuzz target {name:?}")).run)(data);
 }

@@ -1,7 +1,8 @@
-//! The corpora through all targets, as they are and mutated: no panic, and no more memory than the input explains.
+//! Runs every fuzz target on its corpus, unchanged and mutated, and checks for panics and excessive memory
+//! use.
 //!
-//! `RAFTSMAN_SEED=7` replays a seed, `RAFTSMAN_SEEDS=100` tries more mutations. A failure prints the smallest input that
-//! was found, as the bytes of a corpus file.
+//! `RAFTSMAN_SEED=7` replays a seed and `RAFTSMAN_SEEDS=100` tries more mutations. A failure prints the
+//! minimized input as the bytes of a corpus file.
 
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,15 +15,16 @@ use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestRng, TestRu
 
 use super::{Target, targets};
 
-/// Mutated inputs of one target in an ordinary run.
+/// The default number of mutated inputs per target.
 const MUTATIONS: u32 = 150;
-/// Bytes of memory that a byte of input may cause.
+/// The memory allowed per byte of input.
 const MEMORY_FACTOR: u64 = 64;
-/// The same of a byte of rows: indexes, a second machine, and the check of both. A job of a few bytes may have
-/// `LIVE_RUNS_MAX` runs after a leap of time.
+/// The memory allowed per byte of stored rows, which covers indexes, a second state machine and the invariant
+/// checks of both. Rows are counted separately because a job of a few bytes can have `LIVE_RUNS_MAX` runs
+/// after a clock jump.
 const MEMORY_OF_ROWS: u64 = 8;
-/// What a target needs for an empty input: serde takes up to 1 MiB on the word of a claimed length, a snapshot's receiver
-/// and clap's commands have their own.
+/// The memory allowed regardless of the input. Serde preallocates up to 1 MiB for a claimed length, and the
+/// snapshot receiver and clap's commands have fixed costs.
 const MEMORY_OWN: u64 = 2 << 20;
 
 fn corpus(target: &str) -> PathBuf {
@@ -38,7 +40,7 @@ fn seeds(target: &str) -> Vec<(String, Vec<u8>)> {
     files.into_iter().map(read).collect()
 }
 
-/// What is wrong with how `target` takes `data`, if anything.
+/// Runs `target` on `data` and describes the failure, if there is one.
 fn problem(target: Target, data: &[u8]) -> Option<String> {
     let mut caught = Ok(0);
     let memory =
@@ -53,7 +55,7 @@ fn problem(target: Target, data: &[u8]) -> Option<String> {
     };
     let (input, took) = (data.len(), memory.bytes_max);
     let most = MEMORY_OWN + MEMORY_FACTOR * input as u64 + MEMORY_OF_ROWS * rows as u64;
-    (took > most).then(|| format!("{took} bytes of memory for {input} of input and {rows} of rows"))
+    (took > most).then(|| format!("used {took} bytes of memory for {input} bytes of input and {rows} bytes of rows"))
 }
 
 #[test]
@@ -92,19 +94,19 @@ fn mutated_inputs_are_taken_too() {
     }
 }
 
-/// What is done to an input.
+/// A mutation of an input.
 #[derive(Clone, Debug)]
 enum Edit {
     Set(Index, u8),
     Flip(Index, u8),
     Insert(Index, Vec<u8>),
     Remove(Index, usize),
-    /// Its beginning, and the end of another one.
+    /// Joins the start of the input to the end of another input.
     Splice(Index, Vec<u8>),
 }
 
 fn edit(corpus: Vec<Vec<u8>>) -> impl Strategy<Value = Edit> {
-    // Numbers at the edges of their types, as bincode, protobuf and plain integers write them.
+    // Boundary values of integer types, encoded as bincode, protobuf and fixed-width integers.
     let edges: Vec<Vec<u8>> = vec![
         vec![0],
         vec![0xff],
