@@ -1,5 +1,5 @@
-//! JobClients: what they asked, under which key, and what they were told. A call with a key is sent again after an
-//! unknown outcome, to whoever leads then, and sometimes for no reason at all.
+//! Simulated JobClients' requests, with their idempotency keys and replies. A request with a key is resent to
+//! the current leader after an unknown outcome, and sometimes also after a successful reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::machine::command::{ClientOpen, Fingerprint, RequestKey};
 use crate::machine::reply::SubmitAnswer;
 use crate::machine::{Command, Reply};
 
-/// How many JobClients there are.
+/// The number of JobClients.
 pub(super) const CLIENTS: usize = 2;
 
 #[derive(Debug)]
@@ -26,12 +26,12 @@ pub(super) struct Calls {
     all: BTreeMap<u64, Call>,
     next: u64,
     ids: u64,
-    /// Those that wait for an answer.
+    /// The calls that are waiting for a reply.
     open: BTreeSet<u64>,
     sessions: [Option<ClientId>; CLIENTS],
     opening: BTreeMap<u64, usize>,
     sequences: [u64; CLIENTS],
-    /// Jobs that somebody was told about, the newest last.
+    /// The jobs whose ids a client has received, oldest first.
     pub(super) known: Vec<(JobId, NodeGroup, TaskId)>,
 }
 
@@ -42,7 +42,7 @@ impl Calls {
 }
 
 impl World {
-    /// A key for a new request: of a client session, on its own, or none.
+    /// Picks the idempotency key of a new request: a session sequence number, a request id, or none.
     pub(super) fn key(&mut self) -> RequestKey {
         let client = self.rng.below(CLIENTS);
         match (self.calls.sessions[client], self.rng.between(0, 9)) {
@@ -66,7 +66,7 @@ impl World {
         self.calls.opening.insert(call, client);
     }
 
-    /// Somebody will ask for this.
+    /// Schedules a request to be sent after `delay` and returns its call number.
     pub(super) fn ask(&mut self, delay: u64, command: Command, has_key: bool) -> u64 {
         let call = self.calls.next;
         self.calls.next += 1;
@@ -76,7 +76,7 @@ impl World {
         call
     }
 
-    /// The call reaches whoever leads, or nobody: then it surely was not proposed.
+    /// Delivers a call to the leader. Without a leader, the call was certainly not proposed and is retried.
     pub(super) fn call(&mut self, call: u64) {
         let command = self.calls.all[&call].command.clone();
         match &mut self.office {
@@ -88,7 +88,8 @@ impl World {
         }
     }
 
-    /// The proposal may have been lost, or not: only a call that is recognised may be sent again.
+    /// Handles an unknown outcome. The proposal may have been committed, so only a call with a key may be
+    /// resent.
     pub(super) fn unknown(&mut self, call: u64) {
         let (is_open, has_key) = (self.calls.open.contains(&call), self.calls.all[&call].has_key);
         if !is_open {
@@ -114,11 +115,11 @@ impl World {
         }
         let again = !self.calm && self.rng.percent(4);
         let pause = self.rng.between(1, 4_000);
-        let call = self.calls.all.get_mut(&number).expect("it was asked");
+        let call = self.calls.all.get_mut(&number).expect("the call exists");
         if let Some(first) = call.answer.replace(reply.clone())
             && first != reply
         {
-            return Err(format!("a client was answered {first:?} and then {reply:?} to {:?}", call.command));
+            return Err(format!("a client received {first:?} and then {reply:?} for {:?}", call.command));
         }
         if let (Command::Submit(submit), Reply::Submitted(answers)) = (&call.command, &reply) {
             for (spec, answer) in submit.jobs.iter().zip(answers) {

@@ -1,5 +1,6 @@
-//! JobClients that listen: some handlers succeed, some fail, some answers come twice, and some never. What is told is what
-//! the leader's tables have; the streams between are not here (`tests/server`, `jst`).
+//! Simulated JobClients that receive feedback. Handlers succeed or fail, and some acknowledgements are
+//! duplicated or never sent. Feedback is read directly from the leader's tables; `tests/server` and `jst`
+//! cover the streams.
 
 use super::jobs;
 use super::rare::Rare;
@@ -8,13 +9,13 @@ use crate::domain::RunId;
 use crate::machine::Command;
 use crate::machine::command::{FeedbackFailed, FeedbackFailure, FeedbackHeard};
 
-/// What one look hears at most.
+/// The maximum number of feedback items per poll.
 const HEARD_MAX: usize = 4;
-/// More failed tries would wait for longer than a world takes to drain.
+/// The maximum number of failed deliveries. With more, the backoff would outlast the drain phase.
 const FAILED_MAX: u32 = 4;
 
 impl World {
-    /// Somebody of the group hears what is due.
+    /// Delivers the due feedback to a client of the group.
     pub(super) fn clients_hear(&mut self) {
         let now = self.cluster.time(self.truth());
         let Some(office) = &mut self.office else { return };
@@ -48,7 +49,7 @@ impl World {
         }
     }
 
-    /// Whether somebody is still to be told.
+    /// Returns whether any feedback is unacknowledged.
     pub(super) fn feedback_waits(&self) -> bool {
         let node = self.office.as_ref().map_or(0, |office| office.node);
         let indexes = self.cluster.replicas[node].machine.tables().indexes();

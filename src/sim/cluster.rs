@@ -1,8 +1,8 @@
-//! Consensus, modelled simply: one list of committed entries, three replicas that apply it at their own pace, and three
-//! wall clocks of which a minority may be wrong.
+//! A simplified model of consensus: one list of committed entries, three replicas that apply it at their own
+//! pace, and three wall clocks of which a minority may be wrong.
 //!
-//! Kept here: what is committed stays, all replicas give the same replies, effects and digest at the same index, also
-//! when they replay. Not here: how entries get committed (`world`), what a leader does with them (`office`).
+//! It checks that all replicas produce the same replies, effects and digest at the same index, including
+//! during replay. `world` decides when entries are committed, and `office` models the leader.
 
 use super::replica::Replica;
 use crate::domain::{Millis, Timestamp};
@@ -10,11 +10,11 @@ use crate::machine::{Applied, LogEntry};
 
 pub(super) const NODES: usize = 3;
 
-/// A committed entry; a new leader's first is blank.
+/// A committed entry. A new leader's first entry is blank.
 #[derive(Debug)]
 pub(super) struct Logged {
     pub(super) entry: Option<LogEntry>,
-    /// What the first replica that applied it said, and its digest after.
+    /// The result and the digest of the first replica that applied the entry.
     pub(super) applied: Option<(Applied, u64)>,
 }
 
@@ -22,9 +22,9 @@ pub(super) struct Logged {
 pub(super) struct Cluster {
     pub(super) log: Vec<Logged>,
     pub(super) replicas: [Replica; NODES],
-    /// How far each node's wall clock is off, in milliseconds.
+    /// The error of each node's wall clock in milliseconds.
     pub(super) offsets: [i64; NODES],
-    /// The latest time that a leader has given out.
+    /// The latest cluster time that a leader has used.
     floor: Timestamp,
 }
 
@@ -34,7 +34,8 @@ impl Cluster {
         Cluster { log: Vec::new(), replicas, offsets: [0; NODES], floor: Timestamp::ZERO }
     }
 
-    /// The latest instant that a majority of the clocks have reached; it never goes back.
+    /// Returns the cluster time: the latest time that a majority of the clocks have reached. It never
+    /// decreases.
     pub(super) fn time(&mut self, truth: Timestamp) -> Timestamp {
         let mut shown = self.offsets;
         shown.sort_unstable();
@@ -45,7 +46,7 @@ impl Cluster {
         self.floor
     }
 
-    /// An entry of the log; `None` for a blank one.
+    /// Returns a log entry, or `None` if it is blank.
     pub(super) fn entry(&self, index: u64) -> Option<&LogEntry> {
         let at = usize::try_from(index - 1).expect("a short log");
         self.log.get(at).and_then(|logged| logged.entry.as_ref())
@@ -60,10 +61,10 @@ impl Cluster {
         self.log.len() as u64
     }
 
-    /// A node applies its next entry. Gives back what came of it, and whether it is the first to apply it.
+    /// Applies a node's next entry. Returns the entry's index and whether this node is the first to apply it.
     ///
     /// # Errors
-    /// If it differs from what another replica said.
+    /// Fails if the result differs from another replica's.
     pub(super) fn apply_next(&mut self, node: usize) -> Result<Option<(u64, bool)>, String> {
         let machine = &mut self.replicas[node].machine;
         let index = machine.applied_index() + 1;
@@ -85,13 +86,14 @@ impl Cluster {
             }
             Some((first, same)) if *first == applied && *same == digest => Ok(Some((index, false))),
             Some((first, _)) => Err(format!(
-                "replicas differ at {index}: node {node} says {applied:?} where another said {first:?}, or their digests differ"
+                "replicas differ at {index}: node {node} produced {applied:?} and another \
+                 produced {first:?}, or their digests differ"
             )),
         }
     }
 
     pub(super) fn applied(&self, index: u64) -> &Applied {
         let at = usize::try_from(index - 1).expect("a short log");
-        &self.log[at].applied.as_ref().expect("somebody applied it").0
+        &self.log[at].applied.as_ref().expect("a replica has applied the entry").0
     }
 }

@@ -1,4 +1,4 @@
-//! What is done to the world, one deed a step: requests of JobClients, and faults of every family.
+//! The random steps of a simulation: client requests and injected faults.
 
 use std::sync::Arc;
 
@@ -16,10 +16,10 @@ use crate::machine::command::{
 use crate::machine::limits::Limits;
 
 impl World {
-    /// Some time passes, then something is done.
+    /// Advances time and then performs one random step.
     ///
     /// # Errors
-    /// The first promise that was broken.
+    /// Returns the first violated guarantee.
     pub(super) fn step(&mut self) -> Result<(), Broken> {
         let pause = match self.rng.between(0, 999) {
             0..=599 => self.rng.between(0, 40),
@@ -66,7 +66,7 @@ impl World {
             }
             943..=982 => self.act_on_a_job(),
             983..=992 => {
-                // It leaves while something is on its way to it.
+                // Drain a TaskTracker while a push may be in flight to it.
                 self.submit(1);
                 self.tracker_drains()?;
             }
@@ -75,7 +75,7 @@ impl World {
         Ok(())
     }
 
-    /// What the operators set, and the clients' sessions.
+    /// Sets the cluster limits and opens the client sessions.
     pub(super) fn prepare(&mut self) {
         let reclaims_max = *self.rng.pick(&[1, 2, 5]);
         let limits = Limits { reclaims_max, ..Limits::default() };
@@ -98,7 +98,7 @@ impl World {
         self.ask(delay, Command::Submit(Submit { request, jobs, refused: Vec::new() }), has_key);
     }
 
-    /// Another expression that comes while the calendar still thinks about the first.
+    /// Schedules a replacement with another expression, timed to race with the planning of the first.
     fn aim_replace(&mut self, spec: &Arc<crate::domain::JobSpec>) {
         let jobs = vec![jobs::with_another_cron(&mut self.rng, spec)];
         let (request, delay) = (self.key(), self.rng.between(5, 1_500));
@@ -106,7 +106,7 @@ impl World {
         self.ask(delay, Command::Submit(Submit { request, jobs, refused: Vec::new() }), has_key);
     }
 
-    /// A cancel that arrives when the job is due.
+    /// Schedules a cancel that arrives at about the job's due time.
     fn aim_cancel(&mut self, spec: &Arc<crate::domain::JobSpec>) {
         let (group, task) = (spec.node_group.clone(), spec.task_id.clone());
         let due: Ms = match &spec.schedule {
@@ -129,8 +129,7 @@ impl World {
         self.cancel_at(2, job);
     }
 
-    /// Suspend, resume, trigger or delete. What is suspended meets what came shortly before, and is resumed, or
-    /// submitted anew, or asked for by hand.
+    /// Suspends, resumes, triggers or deletes a job. A suspend is often followed by a trigger or a resume.
     fn act_on_a_job(&mut self) {
         let job = self.some_job();
         let what = self.rng.between(0, 99);
@@ -200,7 +199,7 @@ impl World {
         }
     }
 
-    /// A process that moves no more: for less than the reclaim, or for longer, and then it comes back.
+    /// Freezes a TaskTracker for a time that may be shorter or longer than the reclaim timeout.
     fn tracker_freezes(&mut self) {
         let number = self.rng.below(self.trackers.len());
         if self.trackers[number].alive && !self.is_frozen(number) {
@@ -257,7 +256,7 @@ impl World {
         self.after(pause, Happening::NodeUp { node });
     }
 
-    /// One clock at a time is wrong.
+    /// Makes one node's clock jump and corrects the others, so that at most one is wrong.
     fn clock_jumps(&mut self) {
         self.history.saw(Rare::ClockJumps);
         for offset in &mut self.cluster.offsets {
@@ -268,7 +267,7 @@ impl World {
         self.cluster.offsets[node] = if self.rng.percent(60) { by } else { -by };
     }
 
-    /// A replica that lags gets another one's state.
+    /// Installs another replica's state on a lagging replica.
     fn snapshot(&mut self) {
         let (from, to) = (self.rng.below(NODES), self.rng.below(NODES));
         let leader = self.office.as_ref().map(|office| office.node);
@@ -282,7 +281,8 @@ impl World {
         }
     }
 
-    /// The leader is gone: of what it had proposed the first part may still be committed, and it never hears of it.
+    /// Ends the leader's term. A prefix of its uncommitted proposals may still be committed without its
+    /// knowledge.
     pub(super) fn leader_goes(&mut self, fall: Fall) {
         let Some(office) = self.office.take() else { return };
         self.history.saw(Rare::LeaderChanges);
@@ -333,14 +333,14 @@ impl World {
     }
 }
 
-/// How a term ends.
+/// The reason why a leader's term ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fall {
     StepsDown,
     Dies,
-    /// It does not know yet, and neither do its TaskTrackers.
+    /// The leader is partitioned, and neither it nor its TaskTrackers have noticed yet.
     CutOff,
     PowerCut,
-    /// Nobody leads for a long time.
+    /// There is no leader for a long time.
     Outage,
 }

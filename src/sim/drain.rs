@@ -1,5 +1,5 @@
-//! How a world ends: everything heals, periodic jobs are cancelled, the rest runs out, and then the whole history is
-//! held to the promises.
+//! The final phase of a simulation. All faults are healed, periodic jobs are cancelled and the remaining work
+//! drains. The whole history is then checked against the guarantees.
 
 use super::cluster::NODES;
 use super::history::Broken;
@@ -9,19 +9,19 @@ use crate::domain::{Identity, JobId};
 use crate::machine::command::{Cancel, JobRef, OnJob, RequestKey};
 use crate::machine::{Command, Machine};
 
-/// All must be over so soon after the world has healed.
+/// The time in milliseconds within which all work must finish after healing.
 const DRAIN_MAX: u64 = 300_000;
 
 impl World {
     /// # Errors
-    /// The first promise that was broken, or that something never ended.
+    /// Returns the first violated guarantee, or an error if some work never finishes.
     pub(super) fn end(&mut self) -> Result<(), Broken> {
         self.heal()?;
         self.run_until(self.now + 4_000)?;
         let limit = self.now + DRAIN_MAX;
         while !self.is_drained() {
             if self.now > limit {
-                return Err(format!("it did not drain: {}", self.what_is_left()));
+                return Err(format!("the cluster did not drain: {}", self.what_is_left()));
             }
             self.cancel_rhythms();
             self.run_until(self.now + 500)?;
@@ -77,8 +77,8 @@ impl World {
             .map(|process| &process.identity)
             .collect();
         format!(
-            "{} executing, {} waiting, groups ready {:?}, rhythms {:?}, calls quiet: {}, at work {:?}, {:?} in flight, \
-             feedback waits: {}",
+            "{} executing, {} waiting, ready groups {:?}, periodic jobs {:?}, calls idle: {}, busy TaskTrackers {:?}, \
+             {:?} in flight, feedback pending: {}",
             indexes.executing(),
             indexes.waiting(),
             indexes.ready_groups().map(|(group, ready)| (group, ready.len())).collect::<Vec<_>>(),
@@ -90,14 +90,14 @@ impl World {
         )
     }
 
-    /// Jobs that have a rhythm.
+    /// Returns the jobs that still have a recurrence.
     fn rhythms(&self) -> Vec<JobId> {
         let tables = self.machine().tables();
         let has_rhythm = |job: &JobId| tables.periodic_row(*job).expect("memory").is_some();
         self.history.jobs.keys().copied().filter(has_rhythm).collect()
     }
 
-    /// One-shot jobs that are suspended.
+    /// Returns the suspended one-shot jobs.
     fn held(&self) -> Vec<JobId> {
         let tables = self.machine().tables();
         let rests = |job: &JobId| {
@@ -121,7 +121,8 @@ impl World {
         }
     }
 
-    /// At an equal index all tables are equal, also those that come from the disk and the log.
+    /// Checks that all replicas have equal tables at the same index, including one that restarts from its
+    /// disk and the log.
     fn replicas_agree(&mut self) -> Result<(), Broken> {
         let committed = self.cluster.committed();
         self.cluster.replicas[1].crash();

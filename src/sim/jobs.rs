@@ -1,4 +1,4 @@
-//! What JobClients ask for: specifications of every sort, small enough to drain soon.
+//! Generates random job specifications of every type, small enough to drain quickly.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use crate::domain::{
 
 pub(super) const GROUPS: [&str; 2] = ["trade", "mail"];
 pub(super) const KINDS: [&str; 3] = ["count", "mail", "poison"];
-/// Few names, so that submits meet live jobs.
+/// The size of the shared pool of task ids. It is small so that submits conflict with active jobs.
 const NAMES: u64 = 24;
 
-/// The JobClients that hear how jobs ended.
+/// Returns the node group of the JobClients that receive feedback.
 pub(super) fn client_group() -> NodeGroup {
     NodeGroup::new("shop").expect("a short name")
 }
@@ -22,14 +22,14 @@ pub(super) fn kind(name: &str) -> Kind {
     Kind::new(name).expect("a short name")
 }
 
-/// A job whose user code kills its process.
+/// Returns whether the job is a poison job, which crashes its TaskTracker.
 pub(super) fn is_poison(spec: &JobSpec) -> bool {
     spec.kind.as_str() == KINDS[2]
 }
 
 pub(super) fn spec(rng: &mut Rng, now: Timestamp) -> JobSpec {
     let group = NodeGroup::new(rng.pick(&GROUPS)).expect("a short name");
-    // Half of the names are new, so that the same key is met, but not always.
+    // Half of the task ids are new, so that conflicts are common but not constant.
     let name = if rng.percent(50) { rng.between(0, NAMES) } else { rng.next() };
     let task = TaskId::new(format!("t{name}")).expect("a short name");
     let wants_feedback = name.is_multiple_of(3);
@@ -75,7 +75,7 @@ fn cron(rng: &mut Rng) -> CronSchedule {
     CronSchedule { expression: expression.into(), time_zone: time_zone.into(), dst }
 }
 
-/// The same job with another expression, to take the first one's place.
+/// Returns a replacement for the job with another cron expression.
 pub(super) fn with_another_cron(rng: &mut Rng, spec: &JobSpec) -> Arc<JobSpec> {
     let (schedule, on_conflict) = (Schedule::Cron(cron(rng)), OnConflict::Replace);
     Arc::new(JobSpec { schedule, on_conflict, ..spec.clone() })
@@ -99,7 +99,7 @@ fn retry(rng: &mut Rng) -> RetryPolicy {
     RetryPolicy { retries_max, backoff }
 }
 
-/// A batch is one submit.
+/// Generates the jobs of one submit.
 pub(super) fn batch(rng: &mut Rng, now: Timestamp, size: u64) -> Vec<Arc<JobSpec>> {
     (0..size).map(|_| Arc::new(spec(rng, now))).collect()
 }

@@ -1,13 +1,16 @@
-//! A world from one seed: the machine, the dispatcher and the planner as they ship, in a world of TaskTrackers that die,
-//! stall and come back late, of leaders that change in the middle of things, of proposals that are lost or committed
-//! behind their proposer's back, of clocks that are wrong, of clients that ask again.
+//! Deterministic simulation of the real state machine, dispatcher and planner.
 //!
-//! One thread, virtual time, no sockets, no files. The same seed gives the same history, so a seed is a bug report:
-//! `RAFTSMAN_SEED=n` runs one again (with `RAFTSMAN_TRACE=42.0` it prints what the log says of that job or execution),
-//! `RAFTSMAN_SEEDS=n` runs the first n. What is checked while it goes is in `history`,
-//! what is checked in the end in `promises`; `rare` counts what a run must have met to prove anything.
+//! TaskTrackers crash, stall and return late. Leaders change with work in flight. Proposals are lost, or
+//! committed without their proposer's knowledge. Clocks are wrong and clients retry.
 //!
-//! Not here: consensus, storage and the network, which the `whole` world has as they ship, and the SDK itself.
+//! A simulation runs on one thread in virtual time, without sockets or files. The same seed gives the same
+//! history, so a seed is a complete bug report. `RAFTSMAN_SEED=n` replays one seed and `RAFTSMAN_SEEDS=n`
+//! runs the first n. `RAFTSMAN_TRACE=42.0` prints the commands that mention that job or execution. `history`
+//! checks the log during the run, `promises` checks the final state, and `rare` counts the rare events that a
+//! run must cover.
+//!
+//! The full-cluster simulation in `whole` adds the real consensus, storage and peer protocol. Neither
+//! simulation runs the SDK's own code.
 
 #[cfg(test)]
 mod calls;
@@ -19,9 +22,9 @@ mod cluster;
 mod deeds;
 #[cfg(test)]
 mod drain;
-#[cfg_attr(not(test), expect(dead_code, reason = "some of it serves the seeded world alone"))]
+#[cfg_attr(not(test), expect(dead_code, reason = "parts are used only by the state machine simulation"))]
 mod history;
-#[cfg_attr(not(test), expect(dead_code, reason = "some of it serves the seeded world alone"))]
+#[cfg_attr(not(test), expect(dead_code, reason = "parts are used only by the state machine simulation"))]
 mod jobs;
 #[cfg(test)]
 mod office;
@@ -32,7 +35,7 @@ mod planted;
 mod promises;
 #[cfg_attr(
     not(test),
-    expect(dead_code, reason = "the whole world meets less, and its runner adds up by text")
+    expect(dead_code, reason = "the full-cluster simulation covers fewer events and sums them from text output")
 )]
 mod rare;
 #[cfg(test)]
@@ -42,7 +45,7 @@ mod rng;
 mod term;
 #[cfg(test)]
 mod tests;
-#[cfg_attr(not(test), expect(dead_code, reason = "in the whole world no TaskTracker drains"))]
+#[cfg_attr(not(test), expect(dead_code, reason = "TaskTrackers do not drain in the full-cluster simulation"))]
 mod tracker;
 #[cfg(test)]
 mod trackers;

@@ -1,18 +1,19 @@
-//! Somebody reads a queue page by page while the world goes on. A row that is the same at the beginning and at the end
-//! was on exactly one page.
+//! Checks pagination by listing a queue page by page while the simulation continues. A row that is unchanged
+//! from the first page to the last must appear on exactly one page.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::Broken;
 use crate::machine::{Entry, JobList, Machine, Place, Queue, RunState};
 
-/// Each page is read so many entries after the one before.
+/// The number of log entries between two pages.
 pub(super) const PAGE_EVERY: u64 = 7;
 const PAGE_ROWS: usize = 3;
-/// Here a run that went and came back says so; an instant that waits for a plan in between does not.
+/// The queues to list. In these, a run that leaves and returns has a changed row. That is not true of an
+/// occurrence that waits for a plan in between.
 const QUEUES: [Queue; 2] = [Queue::Ready, Queue::Executing];
 
-/// A reading that is under way.
+/// A paginated listing in progress.
 #[derive(Debug, Default)]
 pub(super) struct Pages {
     readings: usize,
@@ -63,7 +64,7 @@ fn page(
     Ok((page.rows.iter().map(told).collect(), page.next))
 }
 
-/// What a row says of its run, or of its job where that has none yet.
+/// Formats the identity and state of a row's run, or its job id if it has no run yet.
 fn told(entry: &Entry) -> String {
     match entry.view.run.as_ref().map(|run| (run.id, &run.state)) {
         Some((run, RunState::Live(live))) => format!("{run} {:?} {}", live.state, live.executions),

@@ -1,6 +1,8 @@
-//! Whether the world sees: each planted bug that it must notice is planted, and seeds are lived until one breaks.
+//! Tests the state machine simulation itself. Each of its planted bugs is enabled in turn, and seeds are run
+//! until one fails.
 //!
-//! `RAFTSMAN_PLANTED_BUG=name` looks at one only, `RAFTSMAN_SEEDS=n` gives up after n seeds instead of [`SEEDS_MAX`].
+//! `RAFTSMAN_PLANTED_BUG=name` selects one bug, and `RAFTSMAN_SEEDS=n` gives up after n seeds instead of
+//! [`SEEDS_MAX`].
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,10 +13,10 @@ use parking_lot::Mutex;
 use super::tests::{CHECK_EVERY, live, number};
 use crate::planted::{ALL, Lane, Planting, VARIABLE, plant_here};
 
-/// A bug that so many seeds do not meet is missed.
+/// A bug counts as missed if this many seeds pass.
 const SEEDS_MAX: u64 = 50;
 
-/// What became of one bug: the seed that broke, and what it said.
+/// The seed that detected a bug, with its failure message.
 type Found = Option<(u64, String)>;
 
 fn look_for(planting: &Planting, seeds: u64) -> Found {
@@ -26,11 +28,11 @@ fn look_for(planting: &Planting, seeds: u64) -> Found {
 
 fn line(planting: &Planting, found: &Found) -> String {
     let Planting { name, promise, lts, checker, .. } = planting;
-    let mut line = format!("{name:<30} promise {promise} {lts:<4} {checker:<3} ");
+    let mut line = format!("{name:<30} guarantee {promise} {lts:<4} {checker:<3} ");
     match found {
         Some((seed, broken)) => {
             let said: String = broken.lines().next().unwrap_or_default().chars().take(170).collect();
-            write!(line, "caught after {:>2} seeds: {said}", seed + 1).expect("a String takes everything");
+            write!(line, "caught after {:>2} seeds: {said}", seed + 1).expect("writing to a String cannot fail");
         }
         None => line += "MISSED",
     }
@@ -61,6 +63,6 @@ fn the_world_sees_every_bug_that_is_planted_in_it() {
     let missed: Vec<&str> =
         bugs.iter().zip(&found).filter(|(_, found)| found.is_none()).map(|(bug, _)| bug.name).collect();
     println!("{} of {} caught within {seeds} seeds", bugs.len() - missed.len(), bugs.len());
-    assert!(!bugs.is_empty(), "no bug of this lane is called {only:?}");
+    assert!(!bugs.is_empty(), "this suite has no planted bug named {only:?}");
     assert!(missed.is_empty(), "missed: {}", missed.join(", "));
 }

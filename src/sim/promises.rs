@@ -1,5 +1,5 @@
-//! The promises over a whole history, when all has healed and drained: what the tables say in the end against what was
-//! committed, acknowledged and begun.
+//! Checks the guarantees after a simulation has healed and drained, by comparing the final tables with the
+//! history of commits, acknowledgements and started executions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use crate::domain::{Action, JobId, JobType, Millis, MisfirePolicy, NodeGroup, Ru
 use crate::machine::row::{AttemptEnd, Fate, GroupRow, JobRow, LedgerRow, Row, SkipReason};
 use crate::machine::{Key, Machine, Order, RunState};
 
-/// The runs of one job as the ledger has them.
+/// The run history of one job.
 type Runs = BTreeMap<u64, Arc<LedgerRow>>;
 
-/// What all ledgers together say of a node group.
+/// The counters of each node group, computed from the run histories.
 type Groups = BTreeMap<NodeGroup, GroupRow>;
 
-/// Nothing is live any more: everything that was accepted has its fate, and each fate its reason.
+/// Checks that every accepted run has a final state and that the history explains that state.
 ///
 /// # Errors
-/// The first promise that was broken.
+/// Returns the first violated guarantee.
 pub(super) fn check(history: &mut History, machine: &Machine) -> Result<(), Broken> {
     let found = machine.check().map_err(|error| error.to_string())?;
     if let Some(violation) = found.first() {
-        return Err(format!("the tables are wrong: {violation}"));
+        return Err(format!("the tables violate an invariant: {violation}"));
     }
     let mut groups = Groups::new();
     let mut rare = Vec::new();
@@ -60,14 +60,14 @@ pub(super) fn check(history: &mut History, machine: &Machine) -> Result<(), Brok
     let stale: u64 = history.stale;
     let counted: u64 = groups_of(machine)?.values().map(|row| row.stale).sum();
     if stale != counted {
-        return Err(format!("{stale} results were stale, the groups count {counted}"));
+        return Err(format!("{stale} results were stale, but the groups count {counted}"));
     }
     rare.into_iter().for_each(|(what, count)| history.counts.add(what, count));
     Ok(())
 }
 
-/// Each run that wanted feedback and was executed, or given up, was heard or waits to be; and no other. Of a deleted job
-/// nobody knows the runs any more, but what they had to tell is told.
+/// Checks that feedback was acknowledged or is pending for exactly the runs that requested it and were
+/// executed or given up. The runs of deleted jobs are unknown, but their feedback still counts.
 fn feedback(history: &History, machine: &Machine) -> Result<(), Broken> {
     let mut unheard = history.heard.clone();
     let (mut told, mut waiting) = (0, 0);
@@ -97,9 +97,9 @@ fn feedback(history: &History, machine: &Machine) -> Result<(), Broken> {
             match (wanted && ran, unheard.remove(&run)) {
                 (true, false) if waits.contains(&run) => waiting += 1,
                 (true, false) => {
-                    return Err(format!("run {run} is {:?}, and nobody heard it or will", row.fate));
+                    return Err(format!("run {run} is {:?}, but its feedback is neither acknowledged nor pending", row.fate));
                 }
-                (false, true) => return Err(format!("run {run} was heard and is {:?}", row.fate)),
+                (false, true) => return Err(format!("run {run} had unexpected feedback in state {:?}", row.fate)),
                 (heard, _) => told += u64::from(heard),
             }
         }
@@ -108,15 +108,16 @@ fn feedback(history: &History, machine: &Machine) -> Result<(), Broken> {
     let made: u64 = counted.iter().map(|(_, row)| row.made).sum();
     let heard: u64 = counted.iter().map(|(_, row)| row.heard).sum();
     match unheard.first() {
-        Some(run) => Err(format!("run {run} was heard and never ended")),
+        Some(run) => Err(format!("run {run} had feedback but never ended")),
         None if (made, heard) != (told + waiting, told) => Err(format!(
-            "{told} runs were heard and {waiting} wait, {made} are counted as made and {heard} as heard"
+            "{told} feedback items are acknowledged and {waiting} pending, but the counters \
+             show {made} created and {heard} acknowledged"
         )),
         None => Ok(()),
     }
 }
 
-/// Nobody sees anything of a deleted job.
+/// Checks that a deleted job is not visible.
 fn deleted(machine: &Machine, job: JobId) -> Result<(), Broken> {
     let known = machine.tables().job_view(job).map_err(|error| error.to_string())?;
     match known {
@@ -125,14 +126,14 @@ fn deleted(machine: &Machine, job: JobId) -> Result<(), Broken> {
     }
 }
 
-/// All runs of a job, none of which may be live, and none of whose numbers may be missing.
+/// Returns all runs of a job. Checks that none is active and that their numbers have no gaps.
 fn ended_runs(machine: &Machine, job: JobId) -> Result<Runs, Broken> {
     let page =
         machine.tables().runs(job, Order::Oldest, None, usize::MAX).map_err(|error| error.to_string())?;
     let mut runs = Runs::new();
     for (expected, run) in (0..).zip(page.rows) {
         if run.id.number != expected {
-            return Err(format!("run {job}/{expected} has no fate, {} has one", run.id));
+            return Err(format!("run {job}/{expected} has no final state, but {} has one", run.id));
         }
         match run.state {
             RunState::Ended(row) => drop(runs.insert(expected, row)),
@@ -145,15 +146,15 @@ fn ended_runs(machine: &Machine, job: JobId) -> Result<Runs, Broken> {
 fn revisions_agree(id: JobId, row: &JobRow, revisions: &[Revision], runs: &Runs) -> Result<(), Broken> {
     let newest = revisions.last().map_or(0, |revision| revision.number);
     if row.revision != newest {
-        return Err(format!("job {id} has revision {}, {newest} was promised", row.revision));
+        return Err(format!("job {id} has revision {}, but {newest} was acknowledged", row.revision));
     }
     if row.next_number != runs.len() as u64 {
-        return Err(format!("job {id} has {} runs and will give number {}", runs.len(), row.next_number));
+        return Err(format!("job {id} has {} runs, but its next run number is {}", runs.len(), row.next_number));
     }
     Ok(())
 }
 
-/// The fate of a run follows from the executions that the log gave it.
+/// Checks that a run's history row matches its executions in the log.
 fn one_fate(
     history: &History,
     run: RunId,
@@ -172,7 +173,7 @@ fn one_fate(
         ));
     }
     let last = counted.last().copied();
-    // The last result is the end of the run, or a retry was granted that something else ended.
+    // Either the last result ended the run, or it caused a retry that something else ended.
     let ended_by_result = matches!(last, Some(End::Completed(_))) && row.retries as usize + 1 == accepted;
     if !ended_by_result && row.retries as usize != accepted {
         return Err(format!("{} retries do not explain {ends:?}", row.retries));
@@ -180,7 +181,7 @@ fn one_fate(
     let final_actions =
         |end: &End| matches!(end, End::Completed(Action::ExecuteSuccess | Action::ExecuteFailed));
     if counted.iter().rev().skip(1).any(final_actions) {
-        return Err(format!("it went on after a final result: {ends:?}"));
+        return Err(format!("it continued after a final result: {ends:?}"));
     }
     let kept: Vec<AttemptEnd> = row.attempts.iter().map(|attempt| attempt.end).collect();
     let expected: Vec<AttemptEnd> = counted.iter().filter_map(attempt_end).collect();
@@ -208,7 +209,7 @@ fn fate_follows(
 ) -> Result<(), Broken> {
     let succeeded = last == Some(End::Completed(Action::ExecuteSuccess));
     if succeeded != (row.fate == Fate::Succeeded) {
-        return Err(format!("it ended as {last:?} and its fate is {:?}", row.fate));
+        return Err(format!("it ended as {last:?}, but its final state is {:?}", row.fate));
     }
     let is_sealed = history.sealed.contains(&run);
     let wrong = match (row.fate, last) {
@@ -235,7 +236,7 @@ fn fate_follows(
             last.is_some()
         }
     };
-    if wrong { Err(format!("it ended as {last:?} and its fate is {:?}", row.fate)) } else { Ok(()) }
+    if wrong { Err(format!("it ended as {last:?}, but its final state is {:?}", row.fate)) } else { Ok(()) }
 }
 
 fn skipped(reason: SkipReason) -> Rare {
@@ -281,13 +282,13 @@ fn groups_of(machine: &Machine) -> Result<Groups, Broken> {
     Ok(groups)
 }
 
-/// The groups' counters are what a scan gives.
+/// Checks that the groups' counters match a scan of the run histories.
 fn counters(expected: &Groups, gone: &Groups, machine: &Machine) -> Result<(), Broken> {
     for (name, row) in groups_of(machine)? {
         let counted = GroupRow { stale: 0, log_lines_dropped: 0, ..row };
         let scanned = expected.get(&name).copied().unwrap_or_default();
         if let Some(gone) = gone.get(&name) {
-            // Of the runs of deleted jobs nothing is left to scan.
+            // The runs of deleted jobs can no longer be scanned.
             if counted.submitted != scanned.submitted + gone.submitted || counted.kept < scanned.kept {
                 return Err(format!(
                     "group {name} counts {counted:?}, a scan gives {scanned:?} and {gone:?}"
@@ -302,7 +303,8 @@ fn counters(expected: &Groups, gone: &Groups, machine: &Machine) -> Result<(), B
     Ok(())
 }
 
-/// What the ledger has of one revision's rhythm: single instants and skipped ranges, in order.
+/// Returns the recorded occurrences of one revision in order, as `(first, last, count)`. A skipped range is
+/// one element.
 fn settled(revision: &Revision, runs: &Runs) -> Vec<(Timestamp, Timestamp, u64)> {
     let of_revision = runs.values().filter(|row| row.revision == revision.number && !row.by_hand);
     of_revision
@@ -313,7 +315,8 @@ fn settled(revision: &Revision, runs: &Runs) -> Vec<(Timestamp, Timestamp, u64)>
         .collect()
 }
 
-/// The ledger has exactly the instants that the calendar has, each once, from the beginning to the end.
+/// Checks that the run history has each occurrence of the calendar exactly once, from the start of the
+/// revision to its end.
 fn instants(
     id: JobId,
     revision: &Revision,
@@ -325,7 +328,7 @@ fn instants(
     let end = settled.last().map_or(revision.from, |(_, last, _)| *last);
     let until = revision.until;
     match &revision.spec.schedule {
-        // Somebody may have asked for it before its time.
+        // A trigger may have started the run before its due time.
         Schedule::RealTime | Schedule::TriggerTime(_) if triggered && settled.len() == 1 => return Ok(()),
         Schedule::RealTime | Schedule::TriggerTime(_) => return one_shot(revision, &settled),
         Schedule::Cron(cron) => {
@@ -353,7 +356,7 @@ fn instants(
             same(&expected, &settled)?;
             if all > count || all < count && until.is_none_or(|until| grid(all) <= until) {
                 return Err(format!(
-                    "repeat {id}: {all} instants of {count} were settled until {:?}",
+                    "repeat {id}: {all} of {count} occurrences were recorded until {:?}",
                     revision.until
                 ));
             }
@@ -366,7 +369,8 @@ fn instants(
     Ok(())
 }
 
-/// Of the instants that were all missed before anything could be settled, only as many ran as the policy wants.
+/// Checks that, of the occurrences that were missed before the same tick, no more ran than the misfire policy
+/// allows.
 fn misfires(ticks: &[Timestamp], revision: &Revision, runs: &Runs) -> Result<(), Broken> {
     let kept = match revision.spec.misfire {
         MisfirePolicy::RunOnceLate => 1,
@@ -386,42 +390,44 @@ fn misfires(ticks: &[Timestamp], revision: &Revision, runs: &Runs) -> Result<(),
     }
     match ran_late.into_iter().find(|(_, ran)| *ran > kept) {
         Some((tick, ran)) => {
-            Err(format!("{ran} misfired instants ran, settled from {tick} on; {:?}", revision.spec.misfire))
+            Err(format!("{ran} misfired occurrences ran after the tick at {tick}; the policy is {:?}", revision.spec.misfire))
         }
         None => Ok(()),
     }
 }
 
-/// One run, never early; none if the revision was replaced before it could begin.
+/// Checks that a one-shot job has one run that is not early, or none if the revision ended before it could
+/// start.
 fn one_shot(revision: &Revision, settled: &[(Timestamp, Timestamp, u64)]) -> Result<(), Broken> {
     let wanted = revision.spec.one_shot_due(revision.from).unwrap_or(revision.from);
     match settled {
         [(due, _, 1)] if *due >= wanted => Ok(()),
         [] if revision.until.is_some() => Ok(()),
-        other => Err(format!("a {} job of {wanted} has the instants {other:?}", JobType::TriggerTime)),
+        other => Err(format!("a {} job due at {wanted} has the occurrences {other:?}", JobType::TriggerTime)),
     }
 }
 
-/// The settled instants and ranges cover exactly the expected ones.
+/// Checks that the recorded occurrences and ranges cover exactly the expected times.
 fn same(expected: &[Timestamp], settled: &[(Timestamp, Timestamp, u64)]) -> Result<(), Broken> {
     let mut left = expected;
     for (first, last, count) in settled {
-        let count = usize::try_from(*count).expect("a short world");
+        let count = usize::try_from(*count).expect("the count fits in usize");
         let Some((these, rest)) = left.split_at_checked(count) else {
             return Err(format!(
-                "{first} to {last} are {count} instants, the calendar has {} left",
+                "{first} to {last} counts {count} occurrences, but the calendar has only {} left",
                 left.len()
             ));
         };
         let (Some(begin), Some(end)) = (these.first(), these.last()) else {
-            return Err(format!("the range from {first} to {last} counts no instant"));
+            return Err(format!("the range from {first} to {last} has no occurrence"));
         };
         if (begin, end) != (first, last) {
             return Err(format!(
-                "the ledger has {count} from {first} to {last}, the calendar {begin} to {end}"
+                "the run history has {count} from {first} to {last}, but the calendar has \
+                 {begin} to {end}"
             ));
         }
         left = rest;
     }
-    left.first().map_or(Ok(()), |missed| Err(format!("{missed} has no fate")))
+    left.first().map_or(Ok(()), |missed| Err(format!("the occurrence at {missed} has no final state")))
 }

@@ -1,4 +1,5 @@
-//! What a run of many seeds must have met: a green run that never saw a stale completion proves nothing.
+//! Coverage counters for rare events. A passing run proves little if it never reached cases such as a stale
+//! completion.
 
 use std::fmt::Write as _;
 
@@ -7,7 +8,7 @@ macro_rules! rare {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(super) enum Rare { $($name),+ }
 
-        /// Its words, and how often a thousand seeds meet it at least.
+        /// The description of each event and its minimum count per thousand seeds.
         const EVENTS: &[(&str, u64)] = &[$(($what, $least)),+];
     };
 }
@@ -15,71 +16,71 @@ macro_rules! rare {
 rare! {
     Entries: 300_000 per mille, "entries committed";
     IdleDispatches: 0 per mille, "dispatches that started nothing";
-    Executions: 100_000 per mille, "executions begun";
+    Executions: 100_000 per mille, "executions started";
     Completions: 100_000 per mille, "results accepted";
-    StaleCompletions: 1_000 per mille, "stale results, answered and without effect";
-    ResultsAgain: 1_000 per mille, "accepted results that came again";
+    StaleCompletions: 1_000 per mille, "stale results that were ignored";
+    ResultsAgain: 1_000 per mille, "duplicates of accepted results";
     ReclaimsSilent: 4_000 per mille, "reclaims from a silent TaskTracker";
     ReclaimsRestarted: 7_000 per mille, "reclaims from a restarted TaskTracker";
-    ReclaimsUnknown: 200 per mille, "reclaims of what a TaskTracker did not know";
-    ReclaimsTimedOut: 30 per mille, "reclaims of what did not stop in time";
+    ReclaimsUnknown: 200 per mille, "reclaims of executions unknown to their TaskTracker";
+    ReclaimsTimedOut: 30 per mille, "reclaims of executions that did not stop in time";
     ReclaimsLeft: 90 per mille, "reclaims from a TaskTracker that left";
-    DeadByReclaims: 700 per mille, "runs that are dead by reclaims";
-    DeadByRetries: 10_000 per mille, "runs that are dead by retries";
-    LostPushesAgain: 3_000 per mille, "lost pushes that were pushed again";
-    DuplicatePushes: 1_000 per mille, "pushes that came twice";
-    PushesDropped: 800 per mille, "pushes that never came";
-    LatePushes: 1_000 per mille, "pushes that came more than half a second late";
-    Returns: 5_000 per mille, "pushes given back";
-    Interrupts: 500 per mille, "executions that had begun and were given back";
+    DeadByReclaims: 700 per mille, "runs that exhausted their reclaims";
+    DeadByRetries: 10_000 per mille, "runs that exhausted their retries";
+    LostPushesAgain: 3_000 per mille, "lost pushes that were resent";
+    DuplicatePushes: 1_000 per mille, "duplicate pushes";
+    PushesDropped: 800 per mille, "dropped pushes";
+    LatePushes: 1_000 per mille, "pushes delayed by more than half a second";
+    Returns: 5_000 per mille, "returned pushes";
+    Interrupts: 500 per mille, "executions returned after they started";
     SelfFenced: 2_000 per mille, "executions interrupted because the cluster was silent";
-    Zombies: 1_000 per mille, "TaskTrackers that came back after they were declared gone";
-    OwedAfterRestart: 600 per mille, "restarts with owed results";
-    OwedLost: 100 per mille, "restarts that lost owed results";
-    TakenOver: 300 per mille, "executions taken over by a new start";
+    Zombies: 1_000 per mille, "TaskTrackers that returned after they were declared offline";
+    OwedAfterRestart: 600 per mille, "restarts with unacknowledged results";
+    OwedLost: 100 per mille, "restarts that lost unacknowledged results";
+    TakenOver: 300 per mille, "executions taken over by a restarted TaskTracker";
     Drains: 700 per mille, "TaskTrackers that drained and left";
-    IdentityInUse: 600 per mille, "hellos that were refused at the door";
-    PlansTwice: 100 per mille, "plans that came twice";
+    IdentityInUse: 600 per mille, "hellos rejected because the identity was in use";
+    PlansTwice: 100 per mille, "duplicate plans";
     LeaderChanges: 4_000 per mille, "leader changes";
     LeaderChangesMidFlight: 400 per mille, "leader changes with proposals in flight";
     ProposalsLost: 200 per mille, "proposals that were lost";
     ProposalsCommittedLater: 200 per mille, "proposals that were committed without their proposer";
     UnknownOutcomes: 3_000 per mille, "requests whose outcome was unknown";
-    AnswersAgain: 5_000 per mille, "requests that came again and got the first answer";
+    AnswersAgain: 5_000 per mille, "duplicate requests that got the original reply";
     Crashes: 3_000 per mille, "JobTrackers that crashed and replayed";
     Snapshots: 100 per mille, "snapshots installed";
     PowerCuts: 200 per mille, "power cuts of all JobTrackers";
     ClockJumps: 3_000 per mille, "clocks that jumped";
     Outages: 100 per mille, "long outages";
-    Cancelled: 10_000 per mille, "cancels answered CANCELLED";
-    CancelRequested: 5_000 per mille, "cancels answered CANCEL_REQUESTED";
+    Cancelled: 10_000 per mille, "cancels that returned CANCELLED";
+    CancelRequested: 5_000 per mille, "cancels that returned CANCEL_REQUESTED";
     CancelWhileExecuting: 5_000 per mille, "cancels while executing";
     CancelBetweenAttempts: 500 per mille, "cancels between attempts";
-    AlreadyFinished: 10_000 per mille, "cancels answered ALREADY_FINISHED";
-    NotFound: 2_000 per mille, "cancels answered NOT_FOUND";
+    AlreadyFinished: 10_000 per mille, "cancels that returned ALREADY_FINISHED";
+    NotFound: 2_000 per mille, "cancels that returned NOT_FOUND";
     Terminated: 5_000 per mille, "executions terminated";
-    RetriedByHand: 1_000 per mille, "runs retried by hand";
-    Suspended: 1_500 per mille, "suspends answered SUSPENDED";
+    RetriedByHand: 1_000 per mille, "manual retries";
+    Suspended: 1_500 per mille, "suspends that returned SUSPENDED";
     SuspendedWhileExecuting: 300 per mille, "suspends while executing";
     Resumed: 500 per mille, "suspended jobs that were resumed";
-    SkippedSuspended: 1_000 per mille, "instants skipped because the job was suspended";
-    Triggered: 1_000 per mille, "runs triggered by hand";
+    SkippedSuspended: 1_000 per mille, "occurrences skipped because the job was suspended";
+    Triggered: 1_000 per mille, "manual triggers";
     Deleted: 300 per mille, "jobs that were deleted";
-    Exists: 7_000 per mille, "submits answered EXISTS";
+    Exists: 7_000 per mille, "submits that returned EXISTS";
     Replaced: 3_000 per mille, "submits that replaced a job";
     ReplacedWhileExecuting: 500 per mille, "replacements while executing";
     Superseded: 3_000 per mille, "runs that a newer revision superseded";
     RetriesSuperseded: 700 per mille, "retries that the next cycle superseded";
-    SkippedPreviousLive: 30_000 per mille, "instants skipped because the previous cycle was live";
-    SkippedMisfired: 4_000 per mille, "instants skipped as misfires";
-    SkippedDeadline: 5_000 per mille, "instants skipped after their start deadline";
-    Instants: 90_000 per mille, "instants of periodic jobs";
-    CronInstants: 40_000 per mille, "instants of crons";
-    EndedByThemselves: 1_000 per mille, "periodic jobs that ended by themselves";
+    SkippedPreviousLive: 30_000 per mille, "occurrences skipped because the previous cycle was active";
+    SkippedMisfired: 4_000 per mille, "occurrences skipped as misfires";
+    SkippedDeadline: 5_000 per mille, "occurrences skipped after their start deadline";
+    Instants: 90_000 per mille, "occurrences of periodic jobs";
+    CronInstants: 40_000 per mille, "occurrences of cron jobs";
+    EndedByThemselves: 1_000 per mille, "periodic jobs that reached the end of their schedule";
     FeedbackHeardTwice: 1_000 per mille, "feedback that was acknowledged twice";
     FeedbackFailed: 1_000 per mille, "feedback whose handler failed";
-    FeedbackHeard: 10_000 per mille, "feedback that was heard";
-    BizLines: 5_000 per mille, "entries with lines of user code";
+    FeedbackHeard: 10_000 per mille, "acknowledged feedback";
+    BizLines: 5_000 per mille, "entries with business log lines";
     Checks: 5_000 per mille, "checks of all tables";
 }
 
@@ -107,11 +108,11 @@ impl Counts {
         self.0.iter_mut().zip(other.0).for_each(|(mine, theirs)| *mine += theirs);
     }
 
-    /// What was met too rarely in so many seeds.
+    /// Describes the events that were too rare for this number of seeds.
     pub(super) fn missing(&self, seeds: u64) -> Vec<String> {
         let too_few = |((what, least), count): (&(&str, u64), u64)| {
             let least = least * seeds / 1000;
-            (count < least).then(|| format!("{what}: {count}, at least {least} wanted"))
+            (count < least).then(|| format!("{what}: {count}, expected at least {least}"))
         };
         EVENTS.iter().zip(self.0).filter_map(too_few).collect()
     }
@@ -119,7 +120,7 @@ impl Counts {
     pub(super) fn report(&self) -> String {
         let mut report = String::new();
         for ((what, _), count) in EVENTS.iter().zip(self.0) {
-            writeln!(report, "{count:>9} {what}").expect("a String takes everything");
+            writeln!(report, "{count:>9} {what}").expect("writing to a String cannot fail");
         }
         report
     }

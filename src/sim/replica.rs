@@ -1,4 +1,5 @@
-//! One JobTracker's tables: a machine over a disk in memory that may lag, flush, crash and replay.
+//! One simulated JobTracker's tables: a state machine on an in-memory disk that can lag, flush, crash and
+//! replay.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::machine::{Base, BaseError, Layer, Machine, RawRow};
 
-/// What was flushed. Layers are written as one batch each, so a crash finds whole layers only.
+/// The flushed rows. Each write buffer is written as one batch, so a crash never leaves a partial one.
 #[derive(Debug, Default)]
 pub(super) struct Disk(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
@@ -54,7 +55,7 @@ impl Base for Disk {
 pub(super) struct Replica {
     pub(super) machine: Machine,
     disk: Arc<Disk>,
-    /// On their way to disk, oldest first.
+    /// The sealed write buffers that wait to be flushed, oldest first.
     sealed: VecDeque<Arc<Layer>>,
     pub(super) up: bool,
 }
@@ -70,7 +71,7 @@ impl Replica {
         Replica { machine, disk, sealed: VecDeque::new(), up: true }
     }
 
-    /// At most two layers wait, as in the store.
+    /// Seals the current write buffer. As in the real store, at most two wait for a flush.
     pub(super) fn seal(&mut self) {
         if self.sealed.len() < 2 {
             self.sealed.extend(self.machine.seal());
@@ -84,14 +85,14 @@ impl Replica {
         }
     }
 
-    /// The process dies: what was not flushed is gone from the tables, and will come again from the log.
+    /// Crashes the process. Unflushed changes are lost and will be replayed from the log.
     pub(super) fn crash(&mut self) {
         self.sealed.clear();
         self.machine = Machine::open(self.disk.clone()).expect("a disk in memory does not fail");
         self.up = false;
     }
 
-    /// Another replica that has this one's state: a snapshot, installed.
+    /// Returns a new replica with this one's state, as if a snapshot were installed.
     pub(super) fn snapshot(&mut self) -> Replica {
         self.seal();
         while !self.sealed.is_empty() {

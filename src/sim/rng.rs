@@ -1,6 +1,7 @@
-//! The world's only source of chance: a seed in, the same numbers out, on every machine.
+//! The simulation's random number generator. A seed yields the same numbers on every host.
 //!
-//! xorshift64* (Vigna, 2014) behind splitmix64's finalizer, so that neighbouring seeds have nothing in common.
+//! It is xorshift64* (Vigna, 2014), seeded through splitmix64's finalizer so that adjacent seeds are
+//! uncorrelated.
 
 #[derive(Clone, Debug)]
 pub(super) struct Rng(u64);
@@ -20,12 +21,12 @@ impl Rng {
         self.0.wrapping_mul(0x2545_F491_4F6C_DD1D)
     }
 
-    /// From `low` to `high`, both included.
+    /// Returns a number from `low` to `high`, inclusive.
     pub(super) fn between(&mut self, low: u64, high: u64) -> u64 {
         low + (self.next() >> 11) % (high - low + 1)
     }
 
-    /// Below `end`, which is not 0.
+    /// Returns a number below `end`, which must not be 0.
     pub(super) fn below(&mut self, end: usize) -> usize {
         usize::try_from(self.next() >> 11).expect("53 bits fit") % end
     }

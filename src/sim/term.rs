@@ -1,5 +1,5 @@
-//! A leader's term in the world: its loop is woken, what it proposes is committed and applied by the replicas, what it
-//! tells is on its way, and in the end somebody else is elected.
+//! Drives leader terms in the simulation: elections, the leader's timer, the commit and application of its
+//! proposals, and the delivery of its messages.
 
 use std::time::Duration;
 
@@ -13,11 +13,11 @@ use super::world::{Happening, SKEW, World};
 use crate::dispatch::{Patience, planner};
 use crate::domain::Millis;
 
-/// A leader that is in office for so long has settled all that was due when it came.
+/// After leading for this long, a leader has processed everything that was due at its election.
 const SETTLES_WITHIN: Ms = 2_000;
 
 impl World {
-    /// A node takes over: it has all that was committed, its first entry is blank.
+    /// Elects a node. It first commits a blank entry and applies all committed entries.
     pub(super) fn elect(&mut self) -> Result<(), Broken> {
         let up: Vec<usize> = (0..NODES).filter(|node| self.cluster.replicas[*node].up).collect();
         if up.len() * 2 <= NODES {
@@ -54,7 +54,7 @@ impl World {
         if !unplanned.is_empty() {
             let at = self.cluster.time(truth);
             let plans = unplanned.iter().filter_map(|unplanned| planner::plan(unplanned, at)).collect();
-            // An expression that hardly ever fires takes long, and its job may be another one by then.
+            // Planning a rarely firing expression is slow, and the job may be replaced in the meantime.
             let longest = *self.rng.pick(&[40, 40, 40, 1_500]);
             let delay = self.rng.between(1, longest);
             self.after(delay, Happening::Planned { term, plans });
@@ -64,7 +64,7 @@ impl World {
         self.after(pause, Happening::LeaderWake { term });
     }
 
-    /// What the leader's loop does after whatever woke it: propose, send.
+    /// Runs the part of the leader's loop that follows every event: proposing entries and sending messages.
     pub(super) fn lead(&mut self) {
         let (now, truth) = (self.present(), self.truth());
         let Some(office) = &mut self.office else { return };
@@ -114,7 +114,8 @@ impl World {
         self.at(at, Happening::ToTracker { tracker, stream, sent, message });
     }
 
-    /// A stream breaks: both ends hear of it some time, what is on its way until then still arrives.
+    /// Breaks a stream. Each end notices after a random delay, and messages in flight still arrive until
+    /// then.
     pub(super) fn break_link(&mut self, stream: u64, patience: Ms) {
         if let Some(link) = self.links.get(&stream) {
             let tracker = link.tracker;
@@ -143,7 +144,7 @@ impl World {
         self.spread(index, Some(leader));
     }
 
-    /// The replicas will apply an entry, each at its own pace.
+    /// Schedules the replicas to apply an entry, each with its own lag.
     pub(super) fn spread(&mut self, index: u64, leader: Option<usize>) {
         for node in 0..NODES {
             let lag = if leader == Some(node) { 3 } else { *self.rng.pick(&[4, 20, 20, 400]) };

@@ -1,4 +1,4 @@
-//! Runs seeds on all cores, counts what they met, and prints the seed of what they broke.
+//! Runs the state machine simulation on all cores, checks its coverage, and prints any failing seed.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,22 +11,23 @@ use super::world::World;
 use crate::domain::{Clock, SystemClock};
 
 const STEPS: usize = 500;
-/// A seed takes about ten times as long unoptimised; `make test` runs both, and `make jepsen` asks for more.
+/// The default number of seeds. An unoptimised build is about ten times slower. `make test` runs both builds,
+/// and `make jepsen` runs more seeds.
 const SEEDS_DEFAULT: u64 = if cfg!(debug_assertions) { 40 } else { 400 };
-/// Fewer seeds need not have met everything.
+/// Coverage is required only for runs with at least this many seeds.
 const SEEDS_TO_COUNT: u64 = 40;
-/// To check all tables costs as much as twenty entries.
+/// The number of entries between table checks. One check costs as much as twenty entries.
 pub(super) const CHECK_EVERY: u64 = 151;
-/// So many broken seeds are enough to look at.
+/// The run stops after this many failing seeds.
 const BROKEN_MAX: usize = 3;
 
-/// What a world that kept its promises met, and the digest that it ended with.
+/// The coverage and the final digest of a passing seed.
 pub(super) struct Life {
     counts: Counts,
     digest: u64,
 }
 
-/// The whole life of one world.
+/// Runs the simulation of one seed.
 pub(super) fn live(seed: u64, check_every: u64) -> Result<Life, String> {
     let mut world = World::new(seed, check_every);
     world.history.trace = std::env::var("RAFTSMAN_TRACE").ok();
@@ -53,8 +54,8 @@ pub(super) fn live(seed: u64, check_every: u64) -> Result<Life, String> {
     Err(format!("step {step}, {} ms: {broken}", world.now))
 }
 
-/// Lives a seed; if it breaks a promise, then once more with all tables checked after every entry, since what is seen
-/// late may have gone wrong early.
+/// Runs a seed. If it fails, runs it again with a table check after every entry, because the cause may be
+/// much earlier than the symptom.
 fn judge(seed: u64) -> Result<Life, String> {
     live(seed, CHECK_EVERY).map_err(|seen| {
         let first = live(seed, 1).err().unwrap_or_else(|| "nothing".to_owned());
@@ -62,7 +63,7 @@ fn judge(seed: u64) -> Result<Life, String> {
             if first == seen { String::new() } else { format!("  checking every entry: {first}\n") };
         let again =
             format!("RAFTSMAN_SEED={seed} cargo test --no-default-features --features machine --lib sim");
-        format!("seed {seed}, {seen}\n{earlier}  again: {again}")
+        format!("seed {seed}, {seen}\n{earlier}  replay: {again}")
     })
 }
 
@@ -74,7 +75,7 @@ pub(super) fn number(name: &str) -> Option<u64> {
 fn the_world_keeps_its_promises() {
     if let Some(seed) = number("RAFTSMAN_SEED") {
         let life = judge(seed).unwrap_or_else(|broken| panic!("{broken}"));
-        println!("seed {seed} is green, digest {:016x}\n{}", life.digest, life.counts.report());
+        println!("seed {seed} passed, digest {:016x}\n{}", life.digest, life.counts.report());
         return;
     }
     let seeds = number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT);
@@ -97,14 +98,14 @@ fn the_world_keeps_its_promises() {
     let (met, broken) = (met.into_inner(), broken.into_inner());
     assert!(broken.is_empty(), "{}", broken.join("\n"));
     let seconds = SystemClock.monotonic().duration_since(began).as_secs_f64();
-    println!("{seeds} seeds of {STEPS} steps in {seconds:.1} s on {cores} cores met\n{}", met.report());
+    println!("{seeds} seeds of {STEPS} steps in {seconds:.1} s on {cores} cores covered\n{}", met.report());
     let missing = met.missing(seeds);
-    assert!(seeds < SEEDS_TO_COUNT || missing.is_empty(), "met too rarely:\n{}", missing.join("\n"));
+    assert!(seeds < SEEDS_TO_COUNT || missing.is_empty(), "these events were too rare:\n{}", missing.join("\n"));
 }
 
 #[test]
 fn a_seed_is_the_same_history_again() {
-    // How often the tables are checked changes nothing either.
-    let digests = [CHECK_EVERY, 1].map(|check_every| live(7, check_every).expect("seed 7 is green").digest);
+    // The frequency of table checks must not affect the history either.
+    let digests = [CHECK_EVERY, 1].map(|check_every| live(7, check_every).expect("seed 7 passes").digest);
     assert_eq!(digests[0], digests[1]);
 }

@@ -1,7 +1,8 @@
-//! A TaskTracker's process, with the rules of the SDK's session: an execution is begun once, a result is owed until it
-//! is acknowledged, pushes of an older term do not count, silence stops the work, a hello tells all.
+//! A model of a TaskTracker process that follows the rules of the SDK's session. An execution starts at most
+//! once, a result is kept until it is acknowledged, pushes from an older term are ignored, loss of contact
+//! stops all work, and a hello lists everything that the process holds.
 //!
-//! Not here: how long user code runs and how it ends, what becomes of messages on their way; the world draws those.
+//! The simulation decides how long user code runs, how it ends, and whether messages are delayed or lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,14 +12,14 @@ use crate::domain::{
 use crate::machine::command::{Completion, ExecutionLines};
 use crate::machine::reply::{CompleteAnswer, Push};
 
-/// The world's milliseconds since its beginning.
+/// Milliseconds since the start of the simulation.
 pub(super) type Ms = u64;
 
 pub(super) const HEARTBEAT: Ms = 500;
 pub(super) const STOP_WORKING_AFTER: Ms = 2_100;
-/// Longer than `STOP_WORKING_AFTER` and the time to stop.
+/// This must exceed `STOP_WORKING_AFTER` plus `STOP_GRACE`.
 pub(super) const RECLAIM_AFTER: Ms = 3_000;
-/// How long an interrupted execution takes to stop, at most.
+/// The maximum time that an interrupted execution takes to stop.
 pub(super) const STOP_GRACE: Ms = 400;
 const WELCOME_PATIENCE: Ms = 1_500;
 const SILENCE_MAX: Ms = 2_000;
@@ -40,13 +41,13 @@ pub(super) struct Hello {
 pub(super) enum FromTracker {
     Hello(Hello),
     Completed(Vec<Completion>),
-    /// Whether they had begun.
+    /// The returned executions, and whether they had started.
     Returned(Vec<ExecutionId>, bool),
     Heartbeat {
         sequence: u64,
         running: BTreeSet<ExecutionId>,
     },
-    /// Asked about, and neither running nor owed.
+    /// Executions that the leader asked about and that are neither running nor unacknowledged.
     Unknown(Vec<ExecutionId>),
     BizLogs(Vec<ExecutionLines>),
     Accepting(bool),
@@ -72,7 +73,7 @@ pub(super) enum Act {
     Begin(Push),
     /// User code is asked to stop.
     Interrupt(ExecutionId, Stopping),
-    /// It has drained and ends.
+    /// The process has drained and exits.
     Leave,
 }
 
@@ -103,29 +104,29 @@ pub(super) struct Tracker {
     pub(super) identity: Identity,
     pub(super) kinds: BTreeSet<Kind>,
     pub(super) capacity: u32,
-    /// Which process it is; grows with each start.
+    /// The incarnation number, which increases with each restart.
     pub(super) start: u64,
     pub(super) alive: bool,
-    /// Nothing of it moves until then.
+    /// The process is frozen until this time.
     pub(super) frozen_until: Ms,
     pub(super) stream: Option<u64>,
     phase: Phase,
     term: u64,
     running: BTreeMap<ExecutionId, Running>,
-    /// In the FailStore.
+    /// The unacknowledged results, as in the FailStore.
     owed: BTreeMap<ExecutionId, Completion>,
     unsent: BTreeSet<ExecutionId>,
     finished: BTreeSet<ExecutionId>,
     returned: Vec<ExecutionId>,
     interrupted: Vec<ExecutionId>,
-    /// All that it ever interrupted for reasons of its own: none is begun again.
+    /// All executions that the process interrupted by itself. It never starts them again.
     given_up: BTreeSet<ExecutionId>,
     lines: Vec<ExecutionLines>,
     heartbeat_at: Ms,
     sequence: u64,
-    /// When the heartbeats that are not answered were sent.
+    /// The send times of the unacknowledged heartbeats.
     sent: BTreeMap<u64, Ms>,
-    /// When the last one that was answered was sent; `None` before the first welcome.
+    /// The send time of the last acknowledged heartbeat, or `None` before the first welcome.
     answered: Option<Ms>,
     heard: Ms,
     cut_off: bool,
@@ -174,7 +175,7 @@ impl Tracker {
         self.frozen_until = 0;
     }
 
-    /// A new process of the same identity; with its FailStore, or on a host that lost it.
+    /// Restarts the process with the same identity, with or without its FailStore.
     pub(super) fn restart(&mut self, keeps_owed: bool) {
         let mut fresh =
             Tracker::new(self.node_group.clone(), self.identity.clone(), self.kinds.clone(), self.capacity);
@@ -189,7 +190,7 @@ impl Tracker {
         self.owed.len()
     }
 
-    /// The execution of this run that its user code is in.
+    /// Returns the execution of `run` that is running here, if any.
     pub(super) fn running_of(&self, run: RunId) -> Option<ExecutionId> {
         self.running.iter().find(|(_, running)| running.run == run).map(|(execution, _)| *execution)
     }
@@ -202,7 +203,7 @@ impl Tracker {
         self.running.is_empty() && self.owed.is_empty()
     }
 
-    /// The stream is open: the hello goes first.
+    /// Sends the hello on a newly opened stream.
     pub(super) fn opened(&mut self, now: Ms, stream: u64, acts: &mut Vec<Act>) {
         (self.stream, self.phase) = (Some(stream), Phase::Greeting { since: now });
         self.unsent = self.owed.keys().copied().collect();
@@ -280,7 +281,7 @@ impl Tracker {
         if self.owed.contains_key(&execution) {
             self.unsent.insert(execution);
         } else if self.running.contains_key(&execution) || self.finished.contains(&execution) {
-            // It came twice; once is enough.
+            // Ignore the duplicate push.
         } else if self.given_up.contains(&execution) {
             self.interrupted.push(execution);
         } else if self.draining || self.cut_off || self.running.len() >= self.capacity as usize {
@@ -300,7 +301,7 @@ impl Tracker {
         }
     }
 
-    /// User code ended, by itself or because it was asked to.
+    /// Handles the end of user code, whether or not it was asked to stop.
     pub(super) fn ended(&mut self, execution: ExecutionId, outcome: Outcome, acts: &mut Vec<Act>) {
         let Some(running) = self.running.remove(&execution) else { return };
         if running.stopping == Stopping::CutOff && outcome.action == Action::ExecuteException {
@@ -313,7 +314,7 @@ impl Tracker {
         self.report(acts);
     }
 
-    /// User code wrote a line.
+    /// Records a log line from user code.
     pub(super) fn line(&mut self, execution: ExecutionId, at: Timestamp) {
         let line = BizLogLine { at, level: BizLogLevel::Info, text: "half done".into() };
         self.lines.push(ExecutionLines { execution, first: 0, lines: vec![line] });
@@ -323,7 +324,7 @@ impl Tracker {
         self.answered.is_some_and(|answered| answered + STOP_WORKING_AFTER <= now)
     }
 
-    /// Time passed.
+    /// Handles timers.
     pub(super) fn wake(&mut self, now: Ms, acts: &mut Vec<Act>) {
         if self.is_cut_off(now) {
             self.cut_off = true;
@@ -348,7 +349,7 @@ impl Tracker {
         acts.push(Act::Send(FromTracker::Heartbeat { sequence: self.sequence, running }));
     }
 
-    /// Everything that the cluster should hear now.
+    /// Sends all pending messages to the cluster.
     fn report(&mut self, acts: &mut Vec<Act>) {
         if self.phase != Phase::Attached {
             return;
@@ -373,7 +374,7 @@ impl Tracker {
         }
     }
 
-    /// Takes nothing new, finishes, leaves.
+    /// Starts draining: the process accepts no new jobs, finishes its work and exits.
     pub(super) fn drain(&mut self, acts: &mut Vec<Act>) {
         self.draining = true;
         if self.phase == Phase::Attached {

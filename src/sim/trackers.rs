@@ -1,5 +1,5 @@
-//! The TaskTrackers of the world: what reaches a process, what it wants done, how long its user code runs and how that
-//! ends. Here is also held what user code may take for granted when it begins.
+//! Drives the simulated TaskTrackers: it delivers their messages, performs their actions, and chooses how
+//! long user code runs and how it ends. It also checks the guarantees that apply when user code starts.
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use crate::domain::{Action, ExecutionId, Millis, Outcome};
 use crate::machine::command::ReclaimReason;
 use crate::machine::reply::Push;
 
-/// Cluster time and the true time are no further apart than this.
+/// The maximum difference between cluster time and true time.
 const CLOCK_SLACK: Millis = Millis::new(100);
 
 impl World {
@@ -44,7 +44,7 @@ impl World {
             Happening::Lost { stream, .. } if self.trackers[tracker].stream == Some(stream) => {
                 self.trackers[tracker].lost(self.now);
             }
-            // The stream is not the TaskTracker's any more.
+            // The event belongs to a stream that the TaskTracker has abandoned.
             Happening::ToTracker { .. } | Happening::Lost { .. } => {}
             Happening::Ended { start, execution, interrupted, .. } => {
                 let at = self.truth();
@@ -78,7 +78,7 @@ impl World {
         Outcome { action, result: bytes::Bytes::new(), error: String::new(), retry_after }
     }
 
-    /// Lets a live process do something, and does what it wants done.
+    /// Runs one step of a TaskTracker if it is alive, and performs the resulting actions.
     pub(super) fn with_tracker(
         &mut self,
         number: usize,
@@ -113,7 +113,7 @@ impl World {
                 if why == Stopping::CutOff {
                     self.history.saw(Rare::SelfFenced);
                 } else if !self.history.may_be_stopped(execution, self.truth() + CLOCK_SLACK) {
-                    return Err(format!("execution {execution} was told to stop, and nobody asked for it"));
+                    return Err(format!("execution {execution} was asked to stop without a reason"));
                 }
                 let start = self.trackers[number].start;
                 if !self.deaf.contains(&execution) {
@@ -149,7 +149,7 @@ impl World {
         self.at(at, Happening::ToLeader { stream, message });
     }
 
-    /// User code begins.
+    /// Starts user code.
     fn begin(&mut self, number: usize, push: &Push) -> Result<(), Broken> {
         let (tracker, start, execution) = (number, self.trackers[number].start, push.execution);
         self.may_begin(number, push)?;
@@ -173,37 +173,39 @@ impl World {
         Ok(())
     }
 
-    /// What user code may take for granted.
+    /// Checks that the execution is committed and that no other healthy TaskTracker is running the same run.
     fn may_begin(&self, number: usize, push: &Push) -> Result<(), Broken> {
         let (run, execution) = (push.run, push.execution);
         let Some(known) = self.history.executions.get(&execution) else {
-            return Err(format!("execution {execution} of run {run} was begun and never committed"));
+            return Err(format!("execution {execution} of run {run} was started but never committed"));
         };
         if known.run != run {
             return Err(format!(
-                "execution {execution} is of run {} and was begun as one of {run}",
+                "execution {execution} belongs to run {} but was started for {run}",
                 known.run
             ));
         }
         if matches!(known.end, Some(End::Returned | End::Interrupted)) {
-            return Err(format!("execution {execution} of run {run} was begun after it had been given back"));
+            return Err(format!("execution {execution} of run {run} was started after it had been returned"));
         }
         if self.is_stalled(number) {
-            // It may find in its mailbox what was given to it before it was declared gone.
+            // A stalled process may start a push that it received before it was declared offline.
             return Ok(());
         }
         for (other, tracker) in self.trackers.iter().enumerate().filter(|(other, _)| *other != number) {
             let same = tracker.running_of(run).filter(|older| !self.is_excused(other, *older));
             if let Some(older) = same {
                 return Err(format!(
-                    "run {run} was begun as {execution} while {older} runs on w{other}, which was not stalled"
+                    "run {run} was started as {execution} while {older} was running on \
+                     w{other}, which was not stalled"
                 ));
             }
         }
         Ok(())
     }
 
-    /// A process that was stalled, or user code that does not listen, or was too slow to stop after its run timeout.
+    /// Returns whether an overlap is permitted: the process is dead or stalled, the user code ignores stop
+    /// requests, or it was too slow to stop after its run timeout.
     fn is_excused(&self, tracker: usize, execution: ExecutionId) -> bool {
         let timed_out = End::Reclaimed(ReclaimReason::TimedOut);
         let end = self.history.executions.get(&execution).and_then(|execution| execution.end);
@@ -213,7 +215,7 @@ impl World {
             || end == Some(timed_out)
     }
 
-    /// It stands still, or did so until a moment ago.
+    /// Returns whether the process is frozen or was frozen recently.
     fn is_stalled(&self, tracker: usize) -> bool {
         self.is_frozen(tracker) || self.thawed[tracker] + RECLAIM_AFTER > self.now
     }
@@ -222,7 +224,7 @@ impl World {
         let stream = self.trackers[number].stream;
         self.trackers[number].die();
         self.backlogs[number].clear();
-        // A process that dies resets its connections; a host that dies does not.
+        // A crashed process resets its connections, but a crashed host does not.
         if let Some(stream) = stream.filter(|_| self.rng.percent(70)) {
             self.after(3, Happening::Detached { stream });
         }

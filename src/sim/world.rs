@@ -1,8 +1,8 @@
-//! The world of one seed: what happens, when, and to whom. One queue of happenings in virtual time, one source of
-//! chance; the same seed is the same history to the last digest.
+//! The state and event queue of one state machine simulation. It has one queue in virtual time and one random
+//! number generator, so the same seed always gives the same history.
 //!
-//! Here is only the queue. What leaders do in their terms is in `term`, what happens to TaskTrackers in `trackers`, what
-//! somebody does to the world in `deeds`, how it ends in `drain`.
+//! Leader terms are in `term`, TaskTracker events in `trackers`, requests and faults in `deeds`, and the
+//! final phase in `drain`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ use crate::machine::Reply;
 use crate::machine::command::JobPlan;
 
 const TRACKER_WAKES: Ms = 100;
-/// How far right clocks are off.
+/// The maximum error of a correct clock.
 pub(super) const SKEW: Ms = 15;
 
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub(super) enum Happening {
         node: usize,
         up_to: u64,
     },
-    /// The leader's loop hears what came of an entry; its tables may be ahead by then.
+    /// The leader's loop receives the result of an applied entry. Its tables may be further ahead by then.
     Heard {
         term: u64,
         index: u64,
@@ -102,14 +102,14 @@ pub(super) enum Happening {
     },
 }
 
-/// One stream between a TaskTracker and the leader of a term; messages keep their order.
+/// A stream between a TaskTracker and the leader of one term. Messages stay in order.
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) tracker: usize,
     pub(super) term: u64,
     pub(super) to_tracker_at: Ms,
     pub(super) to_leader_at: Ms,
-    /// The next message to the TaskTracker takes so much longer.
+    /// An extra delay for the next message to the TaskTracker.
     pub(super) slow: Ms,
 }
 
@@ -124,13 +124,13 @@ pub(super) struct World {
     pub(super) cluster: Cluster,
     pub(super) office: Option<Office>,
     pub(super) term: u64,
-    /// When the last proposal is committed.
+    /// The time at which the last proposal will be committed.
     pub(super) commit_at: Ms,
     pub(super) heard_at: Ms,
     pub(super) trackers: Vec<Tracker>,
-    /// What reached a TaskTracker while it was frozen.
+    /// The events that reached each TaskTracker while it was frozen.
     pub(super) backlogs: Vec<Vec<Happening>>,
-    /// When each TaskTracker was frozen last.
+    /// The time at which each TaskTracker was last unfrozen.
     pub(super) thawed: Vec<Ms>,
     pub(super) links: BTreeMap<u64, Link>,
     pub(super) streams: u64,
@@ -139,16 +139,17 @@ pub(super) struct World {
     pub(super) calls: Calls,
     pub(super) history: History,
     pub(super) pages: Pages,
-    /// Every so many entries all tables are checked.
+    /// The number of entries between checks of all tables.
     pub(super) check_every: u64,
-    /// No more faults: the world heals.
+    /// Whether the healing phase has begun, in which no faults are injected.
     pub(super) calm: bool,
 }
 
 impl World {
     pub(super) fn new(seed: u64, check_every: u64) -> World {
         let mut rng = Rng::new(seed);
-        // An ordinary day, the eve of 2031, Berlin's and Lord Howe's clocks about to change.
+        // The start is an ordinary day, the last seconds of 2030, or just before a DST transition in Berlin
+        // or Lord Howe.
         let epoch = *rng.pick(&[1_900_000_000_000, 1_924_991_970_000, 1_900_630_760_000, 1_901_199_500_000]);
         let mut world = World {
             rng,
@@ -179,7 +180,8 @@ impl World {
         world
     }
 
-    /// Each group has a TaskTracker that takes all kinds, some have more.
+    /// Sets the clock errors and creates the TaskTrackers. Each group has one that accepts all kinds, and
+    /// some have more.
     fn people(&mut self) {
         for node in 0..NODES {
             self.cluster.offsets[node] = self.rng.between(0, 2 * SKEW) as i64 - SKEW as i64;
@@ -198,7 +200,7 @@ impl World {
         }
     }
 
-    /// The true time.
+    /// Returns the true time, which no clock error affects.
     pub(super) fn truth(&self) -> Timestamp {
         self.epoch + Millis::new(self.now)
     }
@@ -216,10 +218,10 @@ impl World {
         self.queue.insert((when, self.happenings), what);
     }
 
-    /// Lets the world go on by itself.
+    /// Processes all events up to `when`.
     ///
     /// # Errors
-    /// The first promise that was broken.
+    /// Returns the first violated guarantee.
     pub(super) fn run_until(&mut self, when: Ms) -> Result<(), Broken> {
         while let Some(next) = self.queue.first_entry() {
             let (at, _) = *next.key();

@@ -1,5 +1,5 @@
-//! What was promised by Suspend, Resume, Trigger and Delete: a suspended job rests, a trigger is one run, what was deleted
-//! is gone.
+//! Checks the guarantees of suspend, resume, trigger and delete: a suspended job does not run, a trigger
+//! starts one run, and a deleted job is gone.
 
 use super::{Broken, History};
 use crate::domain::{JobId, JobType, RunId, Timestamp};
@@ -8,16 +8,16 @@ use crate::machine::command::Plan;
 use crate::machine::reply::ActAnswer;
 use crate::sim::rare::Rare;
 
-/// A job that was suspended and not resumed since.
+/// The state of a suspended job.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rest {
-    /// Which command suspended it.
+    /// The sequence number of the command that suspended the job.
     order: u64,
-    /// Up to when its instants were settled.
+    /// The time up to which the job's occurrences had been processed.
     settled_until: Timestamp,
 }
 
-/// A cron that was resumed: until it is planned again, nobody knows its instants since it was suspended.
+/// A resumed cron job that is not planned yet, so its occurrences since the suspension are unknown.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Resumed {
     at: Timestamp,
@@ -45,14 +45,14 @@ impl History {
                 self.saw(Rare::Suspended);
                 let executes = self.executing_of(*job).next().is_some();
                 self.counts.add(Rare::SuspendedWhileExecuting, u64::from(executes));
-                // Resumed before, and suspended again before anybody planned: it is as if it had not been resumed.
+                // If the job is suspended again before it was planned, the resume had no effect.
                 let settled_until = self.settled_of(*job);
                 self.unplanned.remove(job);
                 self.resting.insert(*job, Rest { order: self.order, settled_until });
                 Ok(())
             }
             Reply::Acted(ActAnswer::AlreadySuspended(job)) if !self.resting.contains_key(job) => {
-                Err(format!("job {job} was answered ALREADY_SUSPENDED and nobody suspended it"))
+                Err(format!("job {job} returned ALREADY_SUSPENDED but was never suspended"))
             }
             Reply::Acted(ActAnswer::Resumed(job) | ActAnswer::Ended(job)) => {
                 self.saw(Rare::Resumed);
@@ -63,7 +63,7 @@ impl History {
                 Ok(())
             }
             Reply::Acted(ActAnswer::NotSuspended(job)) if self.surely_rests(*job) => {
-                Err(format!("job {job} rests and was answered NOT_SUSPENDED"))
+                Err(format!("job {job} is suspended but returned NOT_SUSPENDED"))
             }
             Reply::Acted(ActAnswer::Triggered(run)) => self.triggered(*run),
             Reply::Acted(ActAnswer::Deleted(job)) => self.deleted(*job),
@@ -77,15 +77,16 @@ impl History {
                 | ActAnswer::CancelRequested(_)
                 | ActAnswer::AlreadyFinished(..),
             ) => Ok(()),
-            other => Err(format!("an act on a job was answered {other:?}")),
+            other => Err(format!("a job operation returned {other:?}")),
         }
     }
 
-    /// A new run, or the only one of a job, which has not begun or waits for a retry.
+    /// Records a trigger. The run is either new or the job's only run, which has not started or is waiting
+    /// for a retry.
     fn triggered(&mut self, run: RunId) -> Result<(), Broken> {
         self.saw(Rare::Triggered);
         if let Some(execution) = self.current.get(&run) {
-            return Err(format!("run {run} was triggered and executes as {execution}"));
+            return Err(format!("run {run} was triggered while it was executing as {execution}"));
         }
         self.not_before.remove(&run);
         self.triggered.insert(run, self.order);
@@ -95,8 +96,8 @@ impl History {
         Ok(())
     }
 
-    /// Of a one-shot job: the run of its newest revision was dispatched, so that another one is made only after it ended, and
-    /// with it the job and its rest.
+    /// Returns whether the run of a one-shot job's newest revision was dispatched. Another run can then be
+    /// created only after that run ended, which also ended the job and its suspension.
     pub(super) fn has_run_once(&self, job: JobId) -> bool {
         let Some(newest) = self.jobs.get(&job).and_then(|revisions| revisions.last()) else { return false };
         let is_one_shot = matches!(newest.spec.job_type(), JobType::RealTime | JobType::TriggerTime);
@@ -109,7 +110,7 @@ impl History {
     fn deleted(&mut self, job: JobId) -> Result<(), Broken> {
         self.saw(Rare::Deleted);
         if let Some(run) = self.executing_of(job).next() {
-            return Err(format!("job {job} was deleted while run {run} executes"));
+            return Err(format!("job {job} was deleted while run {run} was executing"));
         }
         self.resting.remove(&job);
         match self.deleted.insert(job) {
@@ -118,14 +119,15 @@ impl History {
         }
     }
 
-    /// A job that ended while it rested, and was asked for by hand since, lives again and does not rest.
+    /// Returns whether the job is certainly suspended. A job that ended while suspended and was then run
+    /// manually is active again.
     fn surely_rests(&self, job: JobId) -> bool {
         let Some(rest) = self.resting.get(&job) else { return false };
         let asked = self.triggered.iter().chain(&self.by_hand);
         !asked.filter(|(run, _)| run.job == job).any(|(_, order)| *order > rest.order)
     }
 
-    /// Nothing of a job that rests is dispatched but what was asked for by hand since.
+    /// Checks that a suspended job dispatches only runs that were started manually after the suspension.
     pub(super) fn may_be_dispatched(&self, run: RunId) -> Result<(), Broken> {
         if self.deleted.contains(&run.job) {
             return Err(format!("run {run} was dispatched after its job was deleted"));
@@ -138,14 +140,14 @@ impl History {
         }
     }
 
-    /// Up to when the instants of a job must have their fates if its revision ends now.
+    /// Returns the time up to which the job's occurrences must have final states if its revision ends now.
     pub(super) fn settled_of(&self, job: JobId) -> Timestamp {
         let resting = self.resting.get(&job).map(|rest| rest.settled_until);
         let unplanned = self.unplanned.get(&job).map(|resumed| resumed.settled_until);
         resting.or(unplanned).unwrap_or(self.settled_until)
     }
 
-    /// It was taken to the head of the queue, before its time.
+    /// Returns whether the run was triggered, which may start it before its due time.
     pub(in crate::sim) fn was_triggered(&self, run: RunId) -> bool {
         self.triggered.contains_key(&run)
     }

@@ -1,4 +1,5 @@
-//! What became of executions: who was given which run, how each of them ended, and what must not have been dispatched.
+//! Tracks executions: which session received which run and how each execution ended. Checks that every
+//! dispatch was allowed.
 
 use super::{Broken, End, Execution, History, Session};
 use crate::domain::{ExecutionId, JobSpec, JobType, RunId, SessionId, Timestamp};
@@ -14,7 +15,7 @@ impl History {
             for execution in self.executing_on(old) {
                 if online.holds.contains(&execution) {
                     self.saw(Rare::TakenOver);
-                    self.executions.get_mut(&execution).expect("it executes").session = session;
+                    self.executions.get_mut(&execution).expect("the execution is running").session = session;
                 } else {
                     self.reclaimed(execution, ReclaimReason::TrackerRestarted);
                 }
@@ -30,13 +31,13 @@ impl History {
         self.saw(Rare::Executions);
         self.has_room(session, push)?;
         if push.due > self.now {
-            return Err(format!("run {run} was dispatched at {} before its due {}", self.now, push.due));
+            return Err(format!("run {run} was dispatched at {}, before its due time {}", self.now, push.due));
         }
         if let Some(until) = self.not_before.get(run).filter(|until| **until > self.now) {
             return Err(format!("the retry of run {run} was dispatched at {} before {until}", self.now));
         }
         if let Some(other) = self.current.get(run) {
-            return Err(format!("run {run} was dispatched as {execution} while {other} executes"));
+            return Err(format!("run {run} was dispatched as {execution} while {other} was executing"));
         }
         let last = self.of_run.get(run).and_then(|executions| executions.last());
         if last.is_some_and(|last| last >= execution) {
@@ -45,17 +46,18 @@ impl History {
         self.may_start(*run)?;
         self.may_be_dispatched(*run)?;
         if let Some(other) = self.overlaps(*run, &push.spec) {
-            return Err(format!("run {run} was dispatched while its previous cycle {other} executes"));
+            return Err(format!("run {run} was dispatched while its previous cycle {other} was executing"));
         }
         self.current.insert(*run, *execution);
         self.of_run.entry(*run).or_default().push(*execution);
         let (since, timeout) = (self.now, push.spec.run_timeout);
         let known =
             self.executions.insert(*execution, Execution { run: *run, session, since, timeout, end: None });
-        known.map_or(Ok(()), |_| Err(format!("execution {execution} was given twice")))
+        known.map_or(Ok(()), |_| Err(format!("execution {execution} was dispatched twice")))
     }
 
-    /// Whether somebody asked for this execution to stop, or its time was up at `truth`.
+    /// Returns whether a stop of this execution is justified at `true_time`, because it was requested or the
+    /// execution timed out.
     pub(in crate::sim) fn may_be_stopped(&self, execution: ExecutionId, truth: Timestamp) -> bool {
         let Some(known) = self.executions.get(&execution) else { return true };
         let is_late = known.timeout.is_some_and(|timeout| truth >= known.since + timeout);
@@ -78,10 +80,11 @@ impl History {
         Ok(())
     }
 
-    /// Nothing that was cancelled or terminated runs again, unless somebody asks for it by hand.
+    /// Checks that a cancelled or terminated run is not dispatched again, except by a manual retry or
+    /// trigger.
     fn may_start(&self, run: RunId) -> Result<(), Broken> {
         if self.sealed.contains(&run) {
-            return Err(format!("run {run} was promised no further attempt and was dispatched"));
+            return Err(format!("run {run} was dispatched although it must have no further attempt"));
         }
         let by_hand = self.by_hand.get(&run).copied().unwrap_or(0);
         match self.cancelled.get(&run.job) {
@@ -92,7 +95,7 @@ impl History {
         }
     }
 
-    /// Another planned run that executes, though the job relies on its previous cycle.
+    /// Returns another scheduled run of the job that is executing, if the job forbids overlap.
     fn overlaps(&self, run: RunId, spec: &JobSpec) -> Option<RunId> {
         let periodic = matches!(spec.job_type(), JobType::Cron | JobType::Repeat);
         let is_by_hand = |run: &RunId| self.by_hand.contains_key(run) || self.triggered.contains_key(run);
@@ -106,7 +109,7 @@ impl History {
         let (execution, action) = (result.execution, result.outcome.action);
         let known = self.executions.get(&execution).map(|execution| (execution.run, execution.end));
         match (answer, known) {
-            (_, None) => Err(format!("a result of execution {execution}, which was never dispatched")),
+            (_, None) => Err(format!("execution {execution} has a result but was never dispatched")),
             (CompleteAnswer::Accepted, Some((run, None))) => {
                 self.saw(Rare::Completions);
                 self.end(execution, End::Completed(action));
@@ -151,7 +154,8 @@ impl History {
         self.not_before.insert(run, until);
     }
 
-    /// The specification of a run that has executed: jobs of more than one revision are judged by the machine's rows.
+    /// Returns the specification of a run's job if it has only one revision. Other jobs are checked against
+    /// the state machine's rows.
     fn spec_of(&self, run: RunId) -> Option<&JobSpec> {
         match self.jobs.get(&run.job)?.as_slice() {
             [only] => Some(&only.spec),
@@ -171,7 +175,7 @@ impl History {
         });
     }
 
-    /// The execution is over, if it was not before.
+    /// Ends an execution and returns its run, or `None` if it had already ended.
     pub(super) fn end(&mut self, execution: ExecutionId, end: End) -> Option<RunId> {
         let known = self.executions.get_mut(&execution).filter(|execution| execution.end.is_none())?;
         known.end = Some(end);

@@ -1,4 +1,4 @@
-//! What was promised of jobs: which there are and in which revision, what a cancel meant, what runs no more.
+//! Tracks jobs and their revisions, and checks the replies to submit, cancel, terminate and retry.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::sim::rare::Rare;
 impl History {
     pub(super) fn submitted(&mut self, submit: &Submit, reply: &Reply) -> Result<(), Broken> {
         let Reply::Submitted(answers) = reply else {
-            return Err(format!("a submit was answered {reply:?}"));
+            return Err(format!("a submit returned {reply:?}"));
         };
         for (spec, answer) in submit.jobs.iter().zip(answers) {
             let from = self.now;
@@ -25,12 +25,12 @@ impl History {
                 }
                 SubmitAnswer::Exists(job) | SubmitAnswer::Conflict(job) | SubmitAnswer::Unchanged(job, _) => {
                     if !self.jobs.contains_key(job) {
-                        return Err(format!("job {job} exists and was never accepted"));
+                        return Err(format!("job {job} was reported as existing but was never accepted"));
                     }
                     self.saw(Rare::Exists);
                 }
                 SubmitAnswer::Replaced(job, number) => self.replaced(*job, revision(*number))?,
-                SubmitAnswer::Refused => return Err("a job was refused before it came".into()),
+                SubmitAnswer::Refused => return Err("a valid job was rejected".into()),
             }
         }
         Ok(())
@@ -41,7 +41,7 @@ impl History {
         if self.executing_of(job).next().is_some() {
             self.saw(Rare::ReplacedWhileExecuting);
         }
-        // What executes of the old revision runs out, and gets no further attempt.
+        // Running executions of the old revision continue but get no further attempt.
         let executing: Vec<RunId> = self.executing_of(job).collect();
         self.sealed.extend(executing);
         self.cancelled.remove(&job);
@@ -60,12 +60,12 @@ impl History {
     }
 
     pub(super) fn cancel(&mut self, asked: &JobRef, reply: &Reply) -> Result<(), Broken> {
-        let Reply::Cancelled(answer) = reply else { return Err(format!("a cancel was answered {reply:?}")) };
+        let Reply::Cancelled(answer) = reply else { return Err(format!("a cancel returned {reply:?}")) };
         match answer {
             CancelAnswer::Cancelled(job) => {
                 self.saw(Rare::Cancelled);
                 if let Some(run) = self.executing_of(*job).next() {
-                    return Err(format!("job {job} was answered CANCELLED while run {run} executes"));
+                    return Err(format!("job {job} returned CANCELLED while run {run} was executing"));
                 }
                 self.was_never_dispatched(*job)?;
                 self.stop(*job)
@@ -75,7 +75,7 @@ impl History {
                 let is_executing = self.executing_of(*job).next().is_some();
                 self.saw(if is_executing { Rare::CancelWhileExecuting } else { Rare::CancelBetweenAttempts });
                 if self.runs_of(*job).next().is_none() {
-                    return Err(format!("job {job} was answered CANCEL_REQUESTED and never ran"));
+                    return Err(format!("job {job} returned CANCEL_REQUESTED but never ran"));
                 }
                 self.stop(*job)
             }
@@ -83,7 +83,7 @@ impl History {
                 self.saw(Rare::AlreadyFinished);
                 match self.executing_of(*job).next() {
                     Some(run) => {
-                        Err(format!("job {job} was answered ALREADY_FINISHED while run {run} executes"))
+                        Err(format!("job {job} returned ALREADY_FINISHED while run {run} was executing"))
                     }
                     None => Ok(()),
                 }
@@ -92,7 +92,7 @@ impl History {
                 self.saw(Rare::NotFound);
                 match asked {
                     JobRef::Id(job) if self.jobs.contains_key(job) && !self.deleted.contains(job) => {
-                        Err(format!("job {job} was answered NOT_FOUND"))
+                        Err(format!("job {job} exists but returned NOT_FOUND"))
                     }
                     JobRef::Id(_) | JobRef::Key(..) => Ok(()),
                 }
@@ -100,7 +100,7 @@ impl History {
         }
     }
 
-    /// Nothing of the live run of a job was dispatched, unless it was given back.
+    /// Checks that a one-shot job had no execution, except those that were returned before they started.
     fn was_never_dispatched(&mut self, job: JobId) -> Result<(), Broken> {
         let only = self.jobs.get(&job).and_then(|revisions| match revisions.as_slice() {
             [only] => Some(only.spec.job_type()),
@@ -114,16 +114,16 @@ impl History {
             self.runs_of(job).flat_map(|run| self.of_run[&run].iter().copied()).collect();
         for execution in executions {
             if self.executions[&execution].end != Some(End::Returned) {
-                return Err(format!("job {job} was answered CANCELLED, and {execution} had been dispatched"));
+                return Err(format!("job {job} returned CANCELLED although {execution} had been dispatched"));
             }
             if self.begun.contains(&execution) {
-                return Err(format!("job {job} was answered CANCELLED, and {execution} had begun"));
+                return Err(format!("job {job} returned CANCELLED although {execution} had started"));
             }
         }
         Ok(())
     }
 
-    /// From here on nothing of the job is dispatched.
+    /// Records that no run of the job may be dispatched from now on.
     fn stop(&mut self, job: JobId) -> Result<(), Broken> {
         self.cancelled.insert(job, self.order);
         let executing: Vec<RunId> = self.executing_of(job).collect();
@@ -133,7 +133,7 @@ impl History {
         if let Some(last) = revisions.last_mut() {
             last.until = last.until.or(Some(settled_until));
         }
-        // It ends, or has nothing left to start: there is nothing that could rest.
+        // A cancelled job has nothing left to start, so it no longer counts as suspended.
         self.resting.remove(&job);
         self.unplanned.remove(&job);
         Ok(())
@@ -149,12 +149,12 @@ impl History {
             Reply::Refused(Refusal::NotExecuting(_) | Refusal::UnknownRun(_)) => {
                 match self.current.get(&run) {
                     Some(execution) => {
-                        Err(format!("run {run} executes as {execution} and could not be terminated"))
+                        Err(format!("run {run} is executing as {execution} but could not be terminated"))
                     }
                     None => Ok(()),
                 }
             }
-            other => Err(format!("terminating run {run} was answered {other:?}")),
+            other => Err(format!("terminating run {run} returned {other:?}")),
         }
     }
 

@@ -1,7 +1,8 @@
-//! What was committed, seen from outside the machine: which execution is the current one of which run, what was
-//! promised to whom. It knows commands and replies only, never rows, and says when a reply breaks a promise.
+//! A black-box checker of the committed log. It tracks the current execution of each run and the replies that
+//! callers received, and it reports any reply that violates a guarantee. It sees only commands and replies,
+//! never rows.
 //!
-//! Not here: what can be judged only when all is over (`promises`).
+//! The checks that need the final state are in `promises`.
 
 mod acts;
 mod executions;
@@ -18,16 +19,16 @@ use crate::domain::{
 use crate::machine::command::{OfflineReason, ReclaimReason, RequestKey};
 use crate::machine::{Applied, Command, LogEntry, Reply};
 
-/// A promise that was broken, for a person to read.
+/// A human-readable description of a violated guarantee.
 pub(super) type Broken = String;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
     Completed(Action),
     Reclaimed(ReclaimReason),
-    /// A push that was not taken.
+    /// The TaskTracker returned the push without starting it.
     Returned,
-    /// It had begun and was given back.
+    /// The TaskTracker started the execution and then returned it.
     Interrupted,
 }
 
@@ -35,20 +36,21 @@ pub(super) enum End {
 pub(super) struct Execution {
     pub(super) run: RunId,
     session: SessionId,
-    /// Cluster time when it was dispatched, and how long it may take.
+    /// The cluster time of the dispatch. The next field is the run timeout.
     pub(super) since: Timestamp,
     pub(super) timeout: Option<Millis>,
     pub(super) end: Option<End>,
 }
 
-/// One revision of a job, as the log made it.
+/// One revision of a job, as derived from the log.
 #[derive(Debug)]
 pub(super) struct Revision {
     pub(super) number: u32,
     pub(super) spec: Arc<JobSpec>,
-    /// Cluster time when it came.
+    /// The cluster time at which the revision was submitted.
     pub(super) from: Timestamp,
-    /// When a cancel or a newer revision ended it: what was due before then must have its fate.
+    /// When a cancel or a newer revision ended it. Occurrences that were due before then must have final
+    /// states.
     pub(super) until: Option<Timestamp>,
 }
 
@@ -67,45 +69,45 @@ struct Session {
 
 #[derive(Debug, Default)]
 pub(super) struct History {
-    /// Cluster time.
+    /// The current cluster time.
     pub(super) now: Timestamp,
-    /// What the world's true time is, with the small error that a majority of right clocks has.
+    /// The true time plus the small error that a majority of correct clocks can have.
     pub(super) truth: Timestamp,
-    /// What was due until then was settled by whoever leads.
+    /// The leader has processed all occurrences that were due up to this time.
     pub(super) settled_until: Timestamp,
     index: u64,
-    /// Counts the commands, over all entries.
+    /// The sequence number of the current command, counted across all entries.
     order: u64,
     pub(super) executions: BTreeMap<ExecutionId, Execution>,
-    /// Those whose user code began.
+    /// The executions whose user code started.
     pub(super) begun: BTreeSet<ExecutionId>,
     current: BTreeMap<RunId, ExecutionId>,
-    /// All executions of a run, in the order of the log.
+    /// All executions of each run, in log order.
     pub(super) of_run: BTreeMap<RunId, Vec<ExecutionId>>,
-    /// A retry may not start earlier.
+    /// The earliest time at which each pending retry may start.
     not_before: BTreeMap<RunId, Timestamp>,
     sessions: BTreeMap<SessionId, Session>,
     identities: BTreeMap<(NodeGroup, Identity), SessionId>,
     answers: BTreeMap<Asked, Reply>,
     pub(super) jobs: BTreeMap<JobId, Vec<Revision>>,
-    /// Jobs that were cancelled, and by which command.
+    /// The cancelled jobs, with the sequence number of the cancel.
     cancelled: BTreeMap<JobId, u64>,
-    /// Runs that were promised to have no further attempt.
+    /// The runs that must have no further attempt.
     pub(super) sealed: BTreeSet<RunId>,
-    /// Runs by hand, and the command that made them.
+    /// The manually retried runs, with the sequence number of the retry.
     pub(super) by_hand: BTreeMap<RunId, u64>,
-    /// Jobs that are suspended, unless they have ended since.
+    /// The suspended jobs. Some may have ended since.
     resting: BTreeMap<JobId, acts::Rest>,
     unplanned: BTreeMap<JobId, acts::Resumed>,
-    /// Runs that were triggered, and the last command that did.
+    /// The triggered runs, with the sequence number of the last trigger.
     triggered: BTreeMap<RunId, u64>,
     pub(super) deleted: BTreeSet<JobId>,
-    /// When instants could be settled, in order.
+    /// The times of the `Tick` commands, at which due occurrences could be processed, in ascending order.
     pub(super) ticks: Vec<Timestamp>,
     pub(super) stale: u64,
-    /// Runs whose feedback a handler took.
+    /// The runs whose feedback was acknowledged.
     pub(super) heard: BTreeSet<RunId>,
-    /// Prints the commands whose text, or whose reply's, holds this.
+    /// If set, every command whose text or reply contains this string is printed.
     pub(super) trace: Option<String>,
     pub(super) counts: Counts,
 }
@@ -115,7 +117,7 @@ impl History {
         self.counts.saw(what);
     }
 
-    /// An entry was committed and applied for the first time.
+    /// Checks an entry when it is applied for the first time.
     pub(super) fn entry(&mut self, entry: &LogEntry, applied: &Applied) -> Result<(), Broken> {
         self.index = applied.index;
         self.saw(Rare::Entries);
@@ -224,7 +226,8 @@ impl History {
         }
     }
 
-    /// The same request gets the same answer.
+    /// Returns whether this is the first time that the request is applied. Checks that a repeated request
+    /// gets the original reply.
     fn is_first(&mut self, request: &RequestKey, reply: &Reply) -> Result<bool, Broken> {
         let asked = match request {
             RequestKey::None => return Ok(true),
@@ -233,7 +236,7 @@ impl History {
         };
         match self.answers.get(&asked) {
             None if matches!(reply, Reply::Again(_)) => {
-                Err(format!("request {asked:?} was never answered before {reply:?}"))
+                Err(format!("request {asked:?} got the duplicate reply {reply:?} but had no earlier reply"))
             }
             None => {
                 self.answers.insert(asked, reply.clone());
@@ -243,7 +246,7 @@ impl History {
                 self.saw(Rare::AnswersAgain);
                 Ok(false)
             }
-            Some(first) => Err(format!("request {asked:?} was answered {first:?} and then {reply:?}")),
+            Some(first) => Err(format!("request {asked:?} got {first:?} and then {reply:?}")),
         }
     }
 
@@ -251,7 +254,7 @@ impl History {
         self.of_run.get(&run).into_iter().flatten().map(|execution| self.executions[execution].end)
     }
 
-    /// All runs that execute.
+    /// Returns all executing runs.
     pub(super) fn executing(&self) -> impl Iterator<Item = RunId> + '_ {
         self.current.keys().copied()
     }

@@ -1,7 +1,7 @@
-//! One term of a leader: the real dispatcher and the real planner, and around them the protocol of the leader's loop.
+//! A model of one leader term: the real dispatcher and planner, driven by the protocol of the leader's loop.
 //!
-//! It follows `jobtracker::leader` rule by rule, without its channels: messages and applied entries come in, entries and
-//! messages go out. All of it is lost with the term.
+//! It follows the rules of `jobtracker::leader` without its channels. Messages and applied entries go in, and
+//! proposals and messages come out. All its state is lost when the term ends.
 
 mod sessions;
 
@@ -23,7 +23,7 @@ const COMMANDS_MAX: usize = 64;
 const EXPIRE_EVERY: Ms = 10_000;
 const IN_FLIGHT_MAX: usize = 2;
 
-/// Who wants to know what became of a command.
+/// The source of a command, which receives its reply.
 #[derive(Debug)]
 pub(super) enum Origin {
     Caller(u64),
@@ -39,7 +39,7 @@ pub(super) enum Origin {
 #[derive(Debug)]
 pub(super) struct Proposed {
     pub(super) entry: Option<LogEntry>,
-    /// Where it is in the log, once it is committed.
+    /// The entry's log index, once it is committed.
     pub(super) index: Option<u64>,
     pub(super) origins: Vec<Origin>,
     expected: Vec<(NodeGroup, Kind, usize)>,
@@ -72,13 +72,13 @@ pub(super) struct Office {
     expire_at: Ms,
     pub(super) since: Ms,
     pub(super) out: Vec<Out>,
-    /// Pushes that a hello did not know.
+    /// The number of pushes that were resent because a hello did not list them.
     pub(super) pushed_again: u64,
-    /// Hellos of a second holder of an identity.
+    /// The number of hellos rejected because their identity was in use.
     pub(super) refused: u64,
 }
 
-/// The present, on the leader's own monotonic clock and as the world counts.
+/// The current time, on the leader's monotonic clock and in simulated milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Now {
     pub(super) instant: Instant,
@@ -86,7 +86,7 @@ pub(super) struct Now {
 }
 
 impl Office {
-    /// What a new leader must know is found in the tables.
+    /// Rebuilds a new leader's state from the tables.
     pub(super) fn recover(term: u64, node: usize, machine: &Machine, patience: Patience, now: Now) -> Office {
         let mut dispatcher = Dispatcher::new(patience);
         for (session, (group, who)) in machine.tables().indexes().sessions() {
@@ -138,7 +138,7 @@ impl Office {
         }
     }
 
-    /// Time passed: silence, overdue runs, old rows.
+    /// Handles timers: silent TaskTrackers, overdue runs and retention cleanup.
     pub(super) fn tick(&mut self, now: Now) {
         for intent in self.dispatcher.step(now.instant, Event::Tick) {
             match intent {
@@ -164,7 +164,7 @@ impl Office {
         }
     }
 
-    /// The jobs for which the calendar is to be asked, once each until it has answered.
+    /// Returns the jobs that need a plan, or none while an earlier plan is pending.
     pub(super) fn take_unplanned(&mut self, machine: &Machine) -> Vec<Unplanned> {
         if self.planning || !std::mem::take(&mut self.needs_plan) {
             return Vec::new();
@@ -181,7 +181,8 @@ impl Office {
         unplanned
     }
 
-    /// Closes an entry and has it proposed; false if there is nothing to propose, or too much is under way.
+    /// Builds and proposes an entry. Returns `false` if there is nothing to propose or too many entries are
+    /// in flight.
     pub(super) fn propose(&mut self, now: Now, at: Timestamp, machine: &Machine) -> bool {
         if self.in_flight.len() >= IN_FLIGHT_MAX {
             return false;
@@ -260,7 +261,7 @@ impl Office {
         self.dispatcher.step(now.instant, Event::Ready { groups }).into_iter().filter_map(dispatch).collect()
     }
 
-    /// The tables may be ahead of the replies that were seen here, so only they tell what is executing.
+    /// Refreshes the execution counts from the tables, which may be ahead of the replies processed here.
     fn count_executing(&mut self, now: Now, machine: &Machine, group: &NodeGroup) {
         let sessions: Vec<SessionId> = self.dispatcher.roster().sessions(group).collect();
         for session in sessions {
@@ -270,7 +271,8 @@ impl Office {
         }
     }
 
-    /// What is ready in a group, with what is in flight, without what was asked for.
+    /// Estimates a group's ready runs, including those in proposed submits and excluding those already
+    /// requested for dispatch.
     fn estimate(&self, machine: &Machine, group: &NodeGroup) -> Option<Ready> {
         if self.dispatcher.roster().free(group) == 0 || machine.tables().indexes().is_paused(group) {
             return None;
@@ -290,7 +292,7 @@ impl Office {
         Some(ready)
     }
 
-    /// This node applied the entry at `index`; if it was the term's own, its callers hear of it.
+    /// Handles the applied entry at `index`. If this term proposed it, its replies and effects are processed.
     pub(super) fn applied(&mut self, now: Now, machine: &Machine, index: u64, applied: Applied) {
         if self.in_flight.front().is_none_or(|proposed| proposed.index != Some(index)) {
             return;
@@ -367,7 +369,8 @@ impl Office {
                 self.tell(session, ToTracker::Terminate(execution))
             }
             Effect::NeedsPlan(_) => self.needs_plan = true,
-            // What a TaskTracker is told of its slots is for people: it is given no more than the tables let it have.
+            // A concurrency change is sent to the TaskTracker only for display. The tables limit its
+            // dispatches in any case.
             Effect::Held(_)
             | Effect::Finished(_)
             | Effect::MoreToExpire
@@ -382,7 +385,7 @@ impl Office {
         }
     }
 
-    /// The term is over. Gives back what was not committed, oldest first, and the callers who cannot know.
+    /// Ends the term. Returns the uncommitted entries, oldest first, and the callers that have no reply.
     pub(super) fn end(self) -> End {
         let callers = |origins: Vec<Origin>| {
             origins.into_iter().filter_map(|origin| match origin {
@@ -408,7 +411,7 @@ impl Office {
     }
 }
 
-/// What a term leaves behind.
+/// The work that is outstanding when a term ends.
 #[derive(Debug, Default)]
 pub(super) struct End {
     pub(super) uncommitted: VecDeque<LogEntry>,

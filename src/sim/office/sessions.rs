@@ -1,4 +1,5 @@
-//! The sessions of TaskTrackers with the leader of a term: hellos, what comes over an open stream, the audit, the end.
+//! The simulated leader's handling of TaskTracker sessions: hellos, stream messages, reconciliation of
+//! running executions, and disconnects.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use crate::machine::{Command, Machine};
 use crate::sim::tracker::{FromTracker, Hello, ToTracker};
 
 const AUDIT_EVERY: u64 = 4;
-/// What was pushed within this time may still be on its way.
+/// Reconciliation ignores executions dispatched within this time, because their push may still be in flight.
 const AUDIT_SPARES: Millis = Millis::from_secs(2);
 
 impl Office {
@@ -184,7 +185,7 @@ fn is_stopped(machine: &Machine, run: RunId) -> bool {
     machine.tables().live_run(run).expect("memory").is_none_or(|live| live.stop.is_some())
 }
 
-/// The session's executions as pushes, found again in the tables, and whether they were told to stop.
+/// Rebuilds the pushes of a session's executions from the tables, each with whether it was asked to stop.
 pub(super) fn executions_of(
     machine: &Machine,
     session: SessionId,

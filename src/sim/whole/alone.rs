@@ -1,4 +1,4 @@
-//! One seed, in this process, and what is printed of it.
+//! Runs one seed in this process and prints its result. `batch` parses this output.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -9,10 +9,10 @@ use parking_lot::Mutex;
 use super::options::Options;
 use super::world::World;
 
-/// Far above what a seed takes, by the real clock.
+/// The real-time limit for a seed, far above its normal duration.
 const HANGS_AFTER: Duration = Duration::from_secs(600);
 
-/// The first panic of any task, which tokio would keep to itself.
+/// The first panic of any task. Tokio would otherwise swallow it.
 static PANIC: Mutex<Option<String>> = Mutex::new(None);
 
 pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, loud: bool, of: Option<&str>) -> ExitCode {
@@ -20,7 +20,7 @@ pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, loud: bool, of: Option<&str
         PANIC.lock().get_or_insert_with(|| panic.to_string().replace('\n', " "));
     }));
     std::thread::spawn(|| {
-        // Virtual time stands still while a task spins; then nothing else would end this process.
+        // A spinning task stops virtual time, so only a real-time watchdog can end the process.
         std::thread::park_timeout(HANGS_AFTER);
         println!("  broken because it hangs");
         std::process::exit(3);
@@ -40,18 +40,19 @@ pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, loud: bool, of: Option<&str
     let cpu = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     let cpu = cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9;
     println!(
-        "seed {seed}: {}.{:03} s simulated, {cpu:.1} s of a core, {events} events, {} entries, {} acknowledged, trace {hash:016x}, {}",
+        "seed {seed}: {}.{:03} s simulated, {cpu:.1} s of CPU, {events} events, {} entries, {} \
+         acknowledged, trace {hash:016x}, {}",
         world.now / 1000,
         world.now % 1000,
         world.book.entries(),
         world.asking.acknowledged,
-        if broken.is_some() { "BROKEN" } else { "green" }
+        if broken.is_some() { "BROKEN" } else { "passed" }
     );
     println!("  options: {told}");
     let mut met: Vec<String> = world.met.iter().map(|(what, count)| format!("{count} {what}")).collect();
     met.extend(world.history.counts.report().lines().map(|line| line.trim().to_owned()));
     met.push(format!(
-        "{} records taken by power cuts",
+        "{} records lost in power cuts",
         world.hosts.iter().map(|host| host.disk.lost()).sum::<u64>()
     ));
     println!("  met: {}", met.join("; "));

@@ -1,4 +1,5 @@
-//! JobClients: they ask any JobTracker, are told what became of it, or that nobody can tell, and ask again elsewhere.
+//! Simulated JobClients. They send requests to any JobTracker, retry after rejections and unknown outcomes,
+//! and check the responses for linearizability.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,17 +23,18 @@ pub(super) struct Call {
     command: Command,
     has_key: bool,
     answer: Option<Reply>,
-    /// Where it is, and which process of that host has it.
+    /// The host that is processing the call, and the incarnation of its process.
     at: Option<(usize, u64)>,
-    /// Some attempt may have reached the log.
+    /// Whether some attempt may have reached the log.
     unsure: bool,
 }
 
-/// What became of one try of a call, and the newest index that anybody had been told of when it was tried. The tries of a call
-/// may overlap: a process may die in the moment in which it has answered.
+/// The result of one attempt: the call number, the highest acknowledged index when it was sent, and the
+/// response. Attempts of one call can overlap, because a process may die just as it responds.
 type Told = (u64, u64, Result<Committed, CommandError>);
 
-/// A linearizable read: which host, the newest index that anybody had been told of when it was asked, and what it saw.
+/// A linearizable read: the host, the highest acknowledged index when it was sent, and the index that it
+/// observed.
 type Seen = (usize, u64, u64);
 
 #[derive(Debug, Default)]
@@ -43,7 +45,7 @@ pub(super) struct Asking {
     told: Arc<Mutex<Vec<Told>>>,
     pub(super) known: Vec<(JobId, NodeGroup, TaskId)>,
     pub(super) acknowledged: u64,
-    /// The newest index that anybody was told of.
+    /// The highest index that was acknowledged to any client.
     newest: u64,
     reads: Arc<Mutex<Vec<Seen>>>,
 }
@@ -58,7 +60,7 @@ impl World {
         self.after(delay, Happening::Call { call });
     }
 
-    /// The call reaches a JobTracker, any of them; one that is down refuses the connection.
+    /// Sends the call to a random JobTracker. If that one is down, the call is retried later.
     pub(super) fn call(&mut self, number: u64) {
         let host = match self.leader().filter(|_| self.rng.percent(40)) {
             Some(leader) => leader,
@@ -69,7 +71,7 @@ impl World {
             return self.after(pause, Happening::Call { call: number });
         };
         let within = Duration::from_millis(self.rng.between(300, 4_000));
-        let call = self.asking.all.get_mut(&number).expect("it was asked");
+        let call = self.asking.all.get_mut(&number).expect("the call exists");
         call.at = Some((host, self.hosts[host].start));
         let (tracker, command, floor) = (up.tracker.clone(), call.command.clone(), self.asking.newest);
         let told = Arc::clone(&self.asking.told);
@@ -79,16 +81,16 @@ impl World {
         });
     }
 
-    /// What the JobTrackers have said since the last tick.
+    /// Processes the responses that arrived since the last tick.
     ///
     /// # Errors
-    /// The first promise that was broken.
+    /// Returns the first violated guarantee.
     pub(super) fn hear_answers(&mut self) -> Result<(), Broken> {
         let mut told = std::mem::take(&mut *self.asking.told.lock());
-        // What comes within a millisecond comes at once.
+        // Responses within one millisecond count as simultaneous, so sort them into a fixed order.
         told.sort_by_key(|(number, floor, _)| (*number, *floor));
         for (number, floor, result) in told {
-            let call = self.asking.all.get_mut(&number).expect("it was asked");
+            let call = self.asking.all.get_mut(&number).expect("the call exists");
             call.at = None;
             let kind = match &result {
                 Ok(_) => 0,
@@ -111,7 +113,7 @@ impl World {
         self.hear_reads()
     }
 
-    /// A JobTracker, any of them, is asked for a read that must see all that was acknowledged before.
+    /// Sends a linearizable read to a random JobTracker. It must observe all writes acknowledged before it.
     fn read(&mut self) {
         let host = self.rng.below(self.hosts.len());
         let within = Duration::from_millis(self.rng.between(300, 4_000));
@@ -134,7 +136,8 @@ impl World {
             self.trace.note("read", &[self.now, host as u64, floor, saw]);
             if saw < floor {
                 return Err(format!(
-                    "A2: n{} answered a read at {saw}, and it was asked after {floor} was acknowledged",
+                    "A2: n{} served a read at index {saw} that was sent after {floor} was \
+                     acknowledged",
                     host + 1
                 ));
             }
@@ -143,11 +146,11 @@ impl World {
     }
 
     fn committed(&mut self, number: u64, floor: u64, committed: &Committed) -> Result<(), Broken> {
-        let call = self.asking.all.get_mut(&number).expect("it was asked");
+        let call = self.asking.all.get_mut(&number).expect("the call exists");
         let index = committed.index;
         if index <= floor {
             return Err(format!(
-                "A2: acknowledged at {index}, and asked after {floor} was: {:?}",
+                "A2: a command sent after {floor} was acknowledged got the index {index}: {:?}",
                 call.command
             ));
         }
@@ -156,18 +159,18 @@ impl World {
         call.unsure = true;
         self.asking.acknowledged += 1;
         if !self.calm && self.rng.percent(3) {
-            // The answer is lost on its way.
+            // Simulate a lost response.
             self.unknown(number);
             return Ok(());
         }
         self.asking.open.remove(&number);
-        let call = self.asking.all.get_mut(&number).expect("it was asked");
+        let call = self.asking.all.get_mut(&number).expect("the call exists");
         let answer = committed.reply.answer();
         if let Some(first) = call.answer.replace(answer.clone())
             && first != *answer
         {
             return Err(format!(
-                "B2: a client was answered {first:?} and then {answer:?} to {:?}",
+                "B2: a client received {first:?} and then {answer:?} for {:?}",
                 call.command
             ));
         }
@@ -191,7 +194,7 @@ impl World {
     }
 
     fn unknown(&mut self, number: u64) {
-        let call = self.asking.all.get_mut(&number).expect("it was asked");
+        let call = self.asking.all.get_mut(&number).expect("the call exists");
         call.unsure = true;
         self.history.saw(Rare::UnknownOutcomes);
         if call.has_key && (self.calm || self.rng.percent(90)) {
@@ -202,7 +205,7 @@ impl World {
         }
     }
 
-    /// It was said that this was surely not applied, and so it must not be in the log, then or later.
+    /// Handles a definite rejection. The command must not be in the log, now or later.
     fn not_applied(&mut self, number: u64) -> Result<(), Broken> {
         let call = &self.asking.all[&number];
         if call.has_key
@@ -210,7 +213,7 @@ impl World {
             && let Some(index) = self.book.has(&call.command)
         {
             return Err(format!(
-                "A2: it was told that this is not applied, and it is at {index}: {:?}",
+                "A2: a command reported as not applied is at index {index}: {:?}",
                 call.command
             ));
         }
@@ -223,16 +226,16 @@ impl World {
         Ok(())
     }
 
-    /// Those that gave up after nothing but definite refusals.
+    /// Checks the calls that received only definite rejections.
     ///
     /// # Errors
-    /// If the log has one of them all the same.
+    /// Fails if one of them is in the log.
     pub(super) fn refused_stay_out(&self) -> Result<(), Broken> {
         let refused = |call: &&Call| call.has_key && !call.unsure && call.answer.is_none();
         for call in self.asking.all.values().filter(refused) {
             if let Some(index) = self.book.has(&call.command) {
                 return Err(format!(
-                    "A2: it was told that this is not applied, and it is at {index}: {:?}",
+                    "A2: a command reported as not applied is at index {index}: {:?}",
                     call.command
                 ));
             }
@@ -240,7 +243,7 @@ impl World {
         Ok(())
     }
 
-    /// A process ended with these calls in hand.
+    /// Marks the calls that a crashed process was handling as having an unknown outcome.
     pub(super) fn calls_break(&mut self, host: usize) {
         let start = self.hosts[host].start;
         let held: Vec<u64> = (self.asking.all.iter())
@@ -248,7 +251,7 @@ impl World {
             .map(|(number, _)| *number)
             .collect();
         for number in held {
-            self.asking.all.get_mut(&number).expect("it was just seen").at = None;
+            self.asking.all.get_mut(&number).expect("the call exists").at = None;
             self.unknown(number);
         }
     }
@@ -261,7 +264,7 @@ impl World {
         (RequestKey::Id { id: RequestId::new(id).expect("a short name"), asks: Fingerprint::default() }, true)
     }
 
-    /// Somebody asks for something.
+    /// Sends a random request.
     pub(super) fn ask_anything(&mut self) {
         if self.rng.percent(10) {
             return self.read();
@@ -297,7 +300,7 @@ impl World {
         self.ask(command, has_key);
     }
 
-    /// A cancel that arrives about when the job is due.
+    /// Schedules a cancel that arrives at about the job's due time.
     fn aim_cancel(&mut self, spec: &Arc<crate::domain::JobSpec>) {
         let key = JobRef::Key(spec.node_group.clone(), spec.task_id.clone());
         let due: Ms = spec.one_shot_due(self.truth()).map_or(500, |due| due.since(self.truth()).get());

@@ -1,5 +1,5 @@
-//! Many seeds, each in a process of its own, so that nothing is left over from the one before: one line per seed, and in
-//! the end what they met, which must be enough.
+//! Runs many seeds, each in its own process so that they share no state. Prints one line per seed and then
+//! checks the total coverage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Command, ExitCode, Stdio};
@@ -11,13 +11,14 @@ use super::least;
 use super::minimise::minimise;
 use crate::domain::{Clock, SystemClock};
 
-/// Without `--twice` each so manyth seed is run twice all the same.
+/// Without `--twice`, one seed in this many is still run twice to check determinism.
 const TWICE_EVERY: u64 = 20;
 
 #[derive(Clone, Debug)]
 pub(super) enum Seeds {
     Listed(Vec<u64>),
-    /// These, and then all from `from` on that begin within this.
+    /// The listed seeds, followed by consecutive seeds from `from` until `within` has elapsed and `at_least`
+    /// have run.
     While {
         listed: Vec<u64>,
         from: u64,
@@ -35,7 +36,7 @@ pub(super) struct Batch {
     pub(super) jobs: usize,
 }
 
-/// What a process said about its seed.
+/// The parsed output of one seed's process.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Said {
     pub(super) green: bool,
@@ -48,21 +49,21 @@ pub(super) struct Said {
     pub(super) broken: String,
 }
 
-/// Lives a seed in a process of its own, with a planted bug if one is named.
+/// Runs a seed in a child process, optionally with a planted bug.
 pub(super) fn ask_process(seed: u64, skip: &BTreeSet<usize>, bug: Option<&str>) -> Said {
-    let mut command = Command::new(std::env::current_exe().expect("a process knows its program"));
+    let mut command = Command::new(std::env::current_exe().expect("the path of the executable is known"));
     command.args(["--seed", &seed.to_string(), "--here"]).stderr(Stdio::null());
     #[cfg(feature = "planted-bugs")]
     if let Some(bug) = bug {
         command.env(crate::planted::VARIABLE, bug);
     }
     #[cfg(not(feature = "planted-bugs"))]
-    debug_assert_eq!(bug, None, "no bug can be planted here");
+    debug_assert_eq!(bug, None, "this build has no planted bugs");
     if !skip.is_empty() {
         let skip: Vec<String> = skip.iter().map(ToString::to_string).collect();
         command.args(["--skip", &skip.join(",")]);
     }
-    let output = command.output().expect("the program can be started once more");
+    let output = command.output().expect("the child process starts");
     let text = String::from_utf8_lossy(&output.stdout);
     let mut said = Said { green: output.status.success(), ..Said::default() };
     for line in text.lines() {
@@ -84,13 +85,13 @@ pub(super) fn ask_process(seed: u64, skip: &BTreeSet<usize>, bug: Option<&str>) 
                 text.split(' ').next_back().and_then(|number| number.parse().ok()).unwrap_or(0.0)
             };
             said.simulated = last_number(word(" s simulated"));
-            said.cpu = last_number(word(" s of a core"));
+            said.cpu = last_number(word(" s of CPU"));
             said.trace = line.split("trace ").nth(1).unwrap_or_default().chars().take(16).collect();
         }
     }
     if said.line.is_empty() {
         (said.green, said.line) =
-            (false, format!("seed {seed}: the process ended as {}, BROKEN", output.status));
+            (false, format!("seed {seed}: the process exited with {}, BROKEN", output.status));
     }
     said
 }
@@ -106,7 +107,7 @@ struct Sum {
     met: BTreeMap<String, u64>,
 }
 
-/// Hands out one seed after the other.
+/// Hands out the seeds in order.
 #[derive(Debug)]
 struct Next {
     handed_out: u64,
@@ -117,7 +118,7 @@ impl Next {
     fn seed(&mut self, seeds: &Seeds) -> Option<u64> {
         let number = self.handed_out;
         self.handed_out += 1;
-        let place = usize::try_from(number).expect("nobody runs so many seeds");
+        let place = usize::try_from(number).expect("the seed count fits in usize");
         match seeds {
             Seeds::Listed(seeds) => seeds.get(place).copied(),
             Seeds::While { listed, from, within, at_least } => {
@@ -130,7 +131,7 @@ impl Next {
     }
 }
 
-/// Runs them all.
+/// Runs all seeds of a batch.
 pub(super) fn run(batch: &Batch) -> ExitCode {
     let began = SystemClock.monotonic();
     let next = Mutex::new(Next { handed_out: 0, began });
@@ -146,7 +147,7 @@ pub(super) fn run(batch: &Batch) -> ExitCode {
 
 fn run_seed(seed: u64, batch: &Batch, sum: &Mutex<Sum>) {
     let said = ask_process(seed, &batch.skip, None);
-    // What broke has to break again.
+    // A failure must be reproducible.
     let twice = batch.twice || seed.is_multiple_of(TWICE_EVERY) || !said.green;
     let again = twice.then(|| ask_process(seed, &batch.skip, None));
     let mut lines = format!("{} | {}", said.line, said.options);
@@ -190,10 +191,11 @@ fn report(sum: &Sum, took: Duration) -> ExitCode {
     }
     let failed: BTreeSet<u64> = sum.broken.union(&sum.differs).copied().collect();
     if !failed.is_empty() {
-        println!("broken: {:?}, with another trace: {:?}", sum.broken, sum.differs);
+        println!("failed seeds: {:?}, nondeterministic seeds: {:?}", sum.broken, sum.differs);
     }
     println!(
-        "{} run twice; {:.0} s simulated in {:.0} s of a core, {:.1} a second, and {:.0} s by the clock",
+        "{} run twice; {:.0} s simulated in {:.0} CPU seconds ({:.1} per second) and {:.0} s \
+         of real time",
         sum.twice,
         sum.simulated,
         sum.cpu,
@@ -204,7 +206,7 @@ fn report(sum: &Sum, took: Duration) -> ExitCode {
         "{} passed, {} failed{}, {:.2} simulated hours",
         sum.seeds - failed.len() as u64,
         failed.len(),
-        if missing.is_empty() { "" } else { ", unknown: too little was met" },
+        if missing.is_empty() { "" } else { ", inconclusive: coverage is too low" },
         sum.simulated / 3_600.0,
     );
     match (failed.is_empty(), missing.is_empty()) {

@@ -1,5 +1,5 @@
-//! The one log, as all JobTrackers applied it: whoever applies an entry first writes it down, and all others, also after a
-//! restart, must have applied the same, with the same replies and the same digest.
+//! The reference copy of the applied log. The first JobTracker to apply an entry records it. Every later
+//! application, including a replay after a restart, must have the same entry, replies and digest.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,19 +20,19 @@ struct Line {
 #[derive(Debug, Default)]
 pub(super) struct Book {
     lines: BTreeMap<u64, Line>,
-    /// All lines before this were told to the history.
+    /// All entries before this index have been passed to the history checker.
     told: u64,
 }
 
 impl Book {
-    /// A host applied an entry.
+    /// Records that a host applied an entry.
     ///
     /// # Errors
-    /// If another host applied something else there.
+    /// Fails if an earlier application at the same index differs.
     pub(super) fn write(&mut self, host: usize, applied: AppliedEntry) -> Result<(), Broken> {
         let (index, term) = (applied.log_id.index, applied.log_id.leader_id.term);
         let Some(outcome) = applied.outcome else {
-            return Err(format!("A1: entry {index} came without its outcome"));
+            return Err(format!("A1: entry {index} was applied without an outcome"));
         };
         let Some(line) = self.lines.get(&index) else {
             let line = Line { term, entry: applied.entry, replies: outcome.replies, digest: outcome.digest };
@@ -41,7 +41,7 @@ impl Book {
         };
         let differs = |what: &str, first: String, then: String| {
             Err(format!(
-                "A1: entry {index} is applied by n{} with another {what}: {then} instead of {first}",
+                "A1: n{} applied entry {index} with a different {what}: {then} instead of {first}",
                 host + 1
             ))
         };
@@ -60,10 +60,11 @@ impl Book {
         Ok(())
     }
 
-    /// Tells the history what has become contiguous; `truth` is the latest time that an entry may bear.
+    /// Passes the newly contiguous entries to the history checker. `true_time` is the latest time that an
+    /// entry may carry.
     ///
     /// # Errors
-    /// The first promise that was broken.
+    /// Returns the first violated guarantee.
     pub(super) fn tell(&mut self, history: &mut History, truth: Timestamp) -> Result<(), Broken> {
         while let Some(line) = self.lines.get(&self.told) {
             if let Some(entry) = &line.entry {
@@ -80,24 +81,25 @@ impl Book {
         self.told
     }
 
-    /// A client was told that its command was applied at `index`, and that it was answered like this.
+    /// Checks an acknowledgement that `command` was applied at `index` with `reply`.
     ///
     /// # Errors
-    /// If the log says otherwise.
+    /// Fails if the log disagrees.
     pub(super) fn acknowledged(&self, index: u64, command: &Command, reply: &Reply) -> Result<(), Broken> {
         let line = self.lines.get(&index).filter(|_| index < self.told);
         let line =
-            line.ok_or_else(|| format!("B1: acknowledged at {index}, which nobody applied: {command:?}"))?;
+            line.ok_or_else(|| format!("B1: a command was acknowledged at {index}, which no node applied: {command:?}"))?;
         let commands = line.entry.iter().flat_map(|entry| &entry.commands);
         let found = commands.zip(line.replies.iter()).any(|(at, answer)| at == command && answer == reply);
         if found {
             Ok(())
         } else {
-            Err(format!("B1: acknowledged at {index} as {reply:?}, and the log does not say so: {command:?}"))
+            Err(format!("B1: a command was acknowledged at {index} as {reply:?}, but the log disagrees: \
+             {command:?}"))
         }
     }
 
-    /// Whether the log has a command.
+    /// Returns the index of a command in the log, if it is there.
     pub(super) fn has(&self, wanted: &Command) -> Option<u64> {
         let has = |line: &Line| line.entry.as_ref().is_some_and(|entry| entry.commands.contains(wanted));
         self.lines.iter().find(|(_, line)| has(line)).map(|(index, _)| *index)

@@ -1,4 +1,4 @@
-//! What is done to the world, and how it heals again.
+//! Injects and heals the faults of the full-cluster simulation.
 
 use super::super::history::Broken;
 use super::super::rare::Rare;
@@ -9,9 +9,9 @@ use super::people::KEEPALIVE;
 use super::world::{Happening, SKEW, World};
 use crate::store::mem_disk::{Crash, IO_ERROR, NO_ROOM, Temper};
 
-/// How long a power cut may wait for a write to hit.
+/// How long a power cut may be delayed to coincide with an unsynced write.
 const POWER_CUT_WAITS: Ms = 200;
-/// As supervisors do.
+/// The time between SIGTERM and SIGKILL, as in a service manager.
 const SIGKILL_AFTER: Ms = 3_000;
 
 impl World {
@@ -22,10 +22,10 @@ impl World {
         }
     }
 
-    /// A fault begins. Its end is an event of its own, or its victim comes up again.
+    /// Starts a fault. It ends with a separate event or when the affected process restarts.
     ///
     /// # Errors
-    /// The first promise that was broken.
+    /// Returns the first violated guarantee.
     pub(super) fn fault(&mut self, number: usize) -> Result<(), Broken> {
         let fault = self.options.faults[number].clone();
         if self.calm {
@@ -121,7 +121,7 @@ impl World {
             What::Restart(host) => {
                 if let Some(up) = &self.hosts[host].up {
                     let tracker = up.tracker.clone();
-                    self.met("processes asked to end");
+                    self.met("graceful shutdowns");
                     self.hosts[host].spawn(async move { tracker.shutdown().await });
                     let start = self.hosts[host].start;
                     self.after(SIGKILL_AFTER, Happening::Ends { host, start });
@@ -148,7 +148,7 @@ impl World {
                 self.after(KEEPALIVE, Happening::Keepalive { tracker });
             }
             What::Snapshot(host) => {
-                self.met("snapshots asked for");
+                self.met("requested snapshots");
                 if let Some(up) = &self.hosts[host].up {
                     let raft = up.tracker.raft().clone();
                     self.hosts[host].spawn(async move { drop(raft.trigger_snapshot().await) });
@@ -168,7 +168,7 @@ impl World {
         self.net.set_way(from, to, Way { cut: true, ..way });
     }
 
-    /// Overlapping faults of one kind end together.
+    /// Ends a fault. Overlapping faults of the same kind end together.
     pub(super) fn heals(&mut self, number: usize, host: usize) {
         self.active = self.active.saturating_sub(1);
         self.trace.note("heals", &[self.now, number as u64]);
@@ -207,7 +207,7 @@ impl World {
         }
     }
 
-    /// Every other power cut comes while something is written and not synced.
+    /// Returns whether to delay a power cut. Every second one waits for an unsynced write.
     fn waits_for_a_write(&mut self, number: usize) -> bool {
         let fault = self.options.faults[number].clone();
         let hits = match fault.what {
@@ -239,30 +239,30 @@ impl World {
         }
     }
 
-    /// A process ended itself, because its disk failed; a supervisor starts it again.
+    /// Handles a process that exited by itself, and schedules its restart.
     ///
     /// # Errors
-    /// If nothing explains it.
+    /// Fails unless a disk fault explains the exit.
     pub(super) fn process_ended(&mut self, host: usize, why: &str) -> Result<(), Broken> {
         if why.contains(IO_ERROR) {
-            self.met("ends by a bad disk");
+            self.met("exits caused by a bad disk");
         } else if why.contains(NO_ROOM) {
-            self.met("ends by a full disk");
+            self.met("exits caused by a full disk");
         } else {
-            return Err(format!("X2: n{} ended: {why}", host + 1));
+            return Err(format!("X2: n{} exited unexpectedly: {why}", host + 1));
         }
         self.host_down(host, Crash::Killed, 500);
         Ok(())
     }
 
-    /// A process that was asked to end has ended by now, or is made to.
+    /// Kills a process after a graceful shutdown request, if it has not been restarted since.
     pub(super) fn process_ends(&mut self, host: usize, start: u64) {
         if self.hosts[host].start == start {
             self.host_down(host, Crash::Killed, 100);
         }
     }
 
-    /// One clock at most is wrong.
+    /// Corrects all clocks, so that at most one is wrong at a time.
     fn set_clocks_right(&mut self) {
         for host in &self.hosts {
             host.clock.set_offset(self.rng.between(0, 2 * SKEW) as i64 - SKEW as i64);
@@ -276,12 +276,12 @@ impl World {
         };
         let Some(up) = &self.hosts[leader].up else { return };
         let raft = up.tracker.raft().clone();
-        self.met("hand-overs asked for");
-        // Whether it comes about is the others' affair.
+        self.met("leadership transfers");
+        // The transfer may fail, which is acceptable.
         self.hosts[leader].spawn(async move { drop(raft.transfer_leader(id).await) });
     }
 
-    /// Both ends of a TaskTracker's stream have noticed by now that nothing comes any more.
+    /// Handles the keepalive timeout: both ends of a partitioned TaskTracker's stream detect that it is dead.
     pub(super) fn keepalive(&mut self, tracker: usize) {
         if self.cut_until[tracker] <= self.now {
             return;

@@ -1,4 +1,5 @@
-//! How a world ends: everything heals, and then it has to come to rest, agree, and have kept every promise.
+//! The final phase of the full-cluster simulation. After all faults are healed, the cluster must drain,
+//! converge and satisfy every guarantee.
 
 use super::super::history::Broken;
 use super::super::promises;
@@ -9,18 +10,18 @@ use crate::machine::Machine;
 use crate::machine::command::JobRef;
 use crate::store::mem_disk::Temper;
 
-/// A healed cluster has a leader that works within this.
+/// The time within which a healed cluster must have a working leader.
 const LEADS_WITHIN: Ms = 10_000;
-/// And has admitted a node that came back empty within this.
+/// The time within which a wiped node must be a voter again.
 const READMITS_WITHIN: Ms = 20_000;
-/// All must be over so soon after the world has healed.
+/// The time within which all work must finish after healing.
 const DRAIN_MAX: Ms = 300_000;
-/// And all JobTrackers have the same then.
+/// The time within which all JobTrackers must then reach the same state.
 const CONVERGES_WITHIN: Ms = 20_000;
 
 impl World {
     /// # Errors
-    /// The first promise that was broken, or that something never ended.
+    /// Returns the first violated guarantee, or an error if some work never finishes.
     pub(super) fn end(&mut self) -> Result<(), Broken> {
         self.heal()?;
         self.await_leader()?;
@@ -28,7 +29,7 @@ impl World {
         let limit = self.now + DRAIN_MAX;
         while !self.is_drained() {
             if self.now > limit {
-                return Err(format!("V1: it did not drain: {}", self.what_is_left()));
+                return Err(format!("V1: the cluster did not drain: {}", self.what_is_left()));
             }
             self.cancel_rhythms();
             self.run_until(self.now + 500)?;
@@ -74,20 +75,20 @@ impl World {
                         None => "down".to_owned(),
                     })
                     .collect();
-                return Err(format!("V1: no leader {LEADS_WITHIN} ms after all has healed: {standing:?}"));
+                return Err(format!("V1: no leader {LEADS_WITHIN} ms after healing: {standing:?}"));
             }
             self.tick()?;
         }
         Ok(())
     }
 
-    /// Whoever lost all it had is a voter again.
+    /// Waits until every wiped node is a voter again.
     fn await_voters(&mut self) -> Result<(), Broken> {
         let limit = self.now + READMITS_WITHIN;
         while let Some(host) = self.hosts.iter().find(|host| host.stranger) {
             if self.now > limit {
                 return Err(format!(
-                    "V1: n{} is no voter {READMITS_WITHIN} ms after all has healed",
+                    "V1: n{} is not a voter {READMITS_WITHIN} ms after healing",
                     host.number + 1
                 ));
             }
@@ -117,14 +118,14 @@ impl World {
             format!("{} executing, {} waiting, ready {ready:?}", indexes.executing(), indexes.waiting())
         });
         format!(
-            "{live:?}, rhythms {:?}, calls {:?}, trackers {:?}",
+            "{live:?}, periodic jobs {:?}, calls {:?}, trackers {:?}",
             self.rhythms(),
             self.asking.open,
             self.trackers
         )
     }
 
-    /// Jobs that have a rhythm.
+    /// Returns the jobs that still have a recurrence.
     fn rhythms(&self) -> Vec<JobId> {
         let has_rhythm =
             |machine: &Machine, job: &JobId| matches!(machine.tables().periodic_row(*job), Ok(Some(_)));
@@ -138,7 +139,7 @@ impl World {
         }
     }
 
-    /// All JobTrackers get to the same index, with the same digest.
+    /// Waits until all JobTrackers reach the same index, and checks that their digests match.
     fn converge(&mut self) -> Result<(), Broken> {
         let limit = self.now + CONVERGES_WITHIN;
         loop {
@@ -155,7 +156,7 @@ impl World {
                 return Err(format!("A1: digests differ: {stands:x?}"));
             }
             if self.now > limit {
-                return Err(format!("V1: the JobTrackers do not get to the same index: {stands:x?}"));
+                return Err(format!("V1: the JobTrackers do not reach the same index: {stands:x?}"));
             }
             self.tick()?;
         }

@@ -1,7 +1,9 @@
-//! One JobTracker's host: its clocks, its disk, and, while the process runs, a runtime of its own on virtual time.
+//! The simulated host of one JobTracker: its clocks, its disk, and a Tokio runtime on virtual time while its
+//! process runs.
 //!
-//! The node is the product's: leader loop, consensus, peer port over tonic, store. A process that dies is a runtime that
-//! is dropped between two milliseconds; one that is frozen is not run, and its clocks jump when it thaws.
+//! The node itself is production code: the leader loop, consensus, the peer port over tonic, and the store. A
+//! crash drops the runtime between two milliseconds. A frozen process is not run, and its clocks jump forward
+//! when it resumes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -21,19 +23,20 @@ use crate::raft::{Leadership, server};
 use crate::store::mem_disk::{Crash, MemDisk};
 use crate::store::{AppliedEntry, LogStore, NodeId, State, Store, Vote};
 
-/// A host's wall clock follows the world's time, with an error; its monotonic clock is its runtime's.
+/// A host's clocks. The wall clock follows simulated time with an error, and the monotonic clock is that of
+/// the host's runtime.
 #[derive(Debug)]
 pub(super) struct HostClock {
     epoch: Timestamp,
     now: Arc<AtomicU64>,
     offset: AtomicI64,
-    /// How it goes wrong, in microseconds a second, and since when.
+    /// The drift in microseconds per second. The next field is the time at which it began.
     drift: AtomicI64,
     drifts_since: AtomicU64,
 }
 
 impl HostClock {
-    /// Right from now on, but for this.
+    /// Sets a constant error and stops any drift.
     pub(super) fn set_offset(&self, ms: i64) {
         self.offset.store(ms, Ordering::Relaxed);
         self.drift.store(0, Ordering::Relaxed);
@@ -65,7 +68,7 @@ impl Clock for HostClock {
     }
 }
 
-/// A process that has come up.
+/// The handles of a process that has finished starting.
 pub(super) struct Up {
     pub(super) tracker: JobTracker,
     pub(super) log: LogStore,
@@ -80,7 +83,7 @@ impl std::fmt::Debug for Up {
     }
 }
 
-/// What the process says of itself while it comes up, and why it ended.
+/// The status that a process reports while it starts and when it fails.
 #[derive(Debug, Default)]
 struct Word {
     opened: Option<(State, LogStore, broadcast::Receiver<AppliedEntry>)>,
@@ -95,7 +98,7 @@ struct Process {
     word: Arc<Mutex<Word>>,
 }
 
-/// See the module.
+/// The simulated host of one JobTracker.
 #[derive(Debug)]
 pub(super) struct Host {
     pub(super) number: usize,
@@ -106,22 +109,22 @@ pub(super) struct Host {
     options: NodeOptions,
     process: Option<Process>,
     pub(super) up: Option<Up>,
-    /// Which node it is, or was when it ran last.
+    /// The id of the node that runs or last ran on this host.
     pub(super) id: Option<NodeId>,
-    /// The vote that it gave last.
+    /// The last vote that the node persisted.
     pub(super) promised: Option<Vote>,
-    /// A node of this host that lost all it had and is a member still.
+    /// The id of a wiped node of this host that is still a cluster member.
     pub(super) gone: Option<NodeId>,
-    /// It is to be made a voter again.
+    /// Whether the host was wiped and is not yet a voter again.
     pub(super) stranger: bool,
     pub(super) frozen_until: Ms,
-    /// How far the runtime's time is behind the world's.
+    /// How far the runtime's time lags behind simulated time.
     behind: Ms,
-    /// Counts the processes.
+    /// The incarnation number, which increases with each process start.
     pub(super) start: u64,
 }
 
-/// What a host is made of.
+/// The arguments of [`Host::new`].
 pub(super) struct Parts {
     pub(super) number: usize,
     pub(super) seed: u64,
@@ -164,7 +167,7 @@ impl Host {
         self.process.is_some()
     }
 
-    /// Starts the process; it is up some ticks later.
+    /// Starts the process. It finishes starting a few ticks later.
     pub(super) fn start(&mut self, seed: u64) {
         let runtime = runtime(seed);
         let word = Arc::new(Mutex::new(Word::default()));
@@ -209,7 +212,7 @@ impl Host {
         }
     }
 
-    /// One millisecond of this host's life. Gives the reason when the process ended itself.
+    /// Runs the host for one millisecond. Returns the reason if the process exited by itself.
     pub(super) fn tick(&mut self, now: Ms) -> Option<String> {
         let process = self.process.as_ref()?;
         if self.frozen_until > now {
@@ -231,17 +234,17 @@ impl Host {
             self.id = Some(tracker.raft().id());
             self.up = Some(Up { tracker, log, state, entries, leadership });
         }
-        word.fatal.take().or_else(|| word.failed.take().map(|why| format!("it did not start: {why}")))
+        word.fatal.take().or_else(|| word.failed.take().map(|why| format!("the process failed to start: {why}")))
     }
 
-    /// Runs something in the process.
+    /// Spawns a task in the process.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(process) = &self.process {
             process.runtime.spawn(task);
         }
     }
 
-    /// The end of the process, or of the host's power.
+    /// Kills the process or cuts the host's power.
     pub(super) fn crash(&mut self, how: Crash) {
         self.net.down(self.number, how);
         let Some(process) = self.process.take() else { return };
@@ -251,10 +254,10 @@ impl Host {
         self.disk.crash(how);
     }
 
-    /// The host is down and loses all that it had; what starts there next is a new node.
+    /// Erases all data of a host that is down, so that it next starts as a new node.
     ///
     /// # Errors
-    /// If the directory of its snapshots cannot be removed.
+    /// Fails if its snapshot directory cannot be removed.
     pub(super) fn wipe(&mut self) -> std::io::Result<()> {
         self.disk.wipe();
         std::fs::remove_dir_all(&self.dir)?;
@@ -267,12 +270,13 @@ impl Host {
 fn runtime(seed: u64) -> Runtime {
     let seed = tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes());
     let built = Builder::new_current_thread().enable_time().start_paused(true).rng_seed(seed).build();
-    built.expect("a runtime without threads can be made")
+    built.expect("a single-threaded runtime can be built")
 }
 
-/// Without `--cfg tokio_unstable` tokio's own chance cannot be seeded, so the same seed need not be the same history.
+/// Without `--cfg tokio_unstable`, Tokio's random number generator cannot be seeded, so a seed may not
+/// reproduce its history.
 #[cfg(not(tokio_unstable))]
 fn runtime(_seed: u64) -> Runtime {
     let built = Builder::new_current_thread().enable_time().start_paused(true).build();
-    built.expect("a runtime without threads can be made")
+    built.expect("a single-threaded runtime can be built")
 }

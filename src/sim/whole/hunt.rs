@@ -1,4 +1,5 @@
-//! Whether the simulation sees: each bug that is planted for it, in seeds until one breaks by the rule that must notice it.
+//! Tests the full-cluster simulation itself. For each of its planted bugs, seeds are run until one fails in
+//! the checker that must detect the bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
@@ -9,26 +10,26 @@ use parking_lot::Mutex;
 use super::batch::ask_process;
 use crate::planted::{self, ALL, Lane, Planting};
 
-/// A bug that so many seeds do not meet is missed.
+/// A bug counts as missed if this many seeds do not detect it.
 const SEEDS_MAX: u64 = 50;
 
-/// What the seeds said of one bug.
+/// The results of the seeds for one bug.
 #[derive(Debug, Default)]
 struct Found {
-    /// The first seed, in the order of seeds, that broke by the bug's rule.
+    /// The lowest seed that failed in the bug's checker.
     caught: Option<(u64, String)>,
-    /// Seeds that broke otherwise.
+    /// The seeds that failed in other checkers.
     otherwise: BTreeMap<u64, String>,
 }
 
-/// All bugs of this lane, or the one that is named, of whatever lane.
+/// Tests all bugs of this suite, or the named bug of any suite.
 pub(super) fn run(only: Option<&str>, jobs: usize) -> ExitCode {
     let bugs: Vec<&Planting> = match only {
         Some(name) => planted::find(name).into_iter().collect(),
         None => ALL.iter().filter(|planting| planting.lane == Lane::Simulation).collect(),
     };
     if bugs.is_empty() {
-        eprintln!("no planted bug is called {only:?}");
+        eprintln!("unknown planted bug {only:?}");
         return ExitCode::from(2);
     }
     let mut missed = 0;
@@ -75,7 +76,7 @@ fn line(planting: &Planting, found: &Found) -> String {
     };
     if let Some((seed, said)) = found.otherwise.first_key_value() {
         let others = found.otherwise.len();
-        line += &format!("\n  {others} seeds broke by another rule, first {seed}: {}", short(said));
+        line += &format!("\n  {others} seeds failed in another checker, first {seed}: {}", short(said));
     }
     line
 }

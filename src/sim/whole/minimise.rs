@@ -1,4 +1,4 @@
-//! Which of a seed's faults it takes: delta debugging over its list of faults.
+//! Finds a minimal set of faults that makes a seed fail, by delta debugging.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,10 +7,11 @@ use super::batch::ask_process;
 use super::options::Options;
 use crate::domain::{Clock, SystemClock};
 
-/// No fault is left out after so long, so that a slow seed does not use up the time of all others.
+/// The time limit for minimising one seed, so that a slow seed does not use up the time of the others.
 const MINIMISES_FOR: Duration = Duration::from_secs(300);
 
-/// Leaves out faults, halves first, as long as the seed breaks in the same way, and says what is left.
+/// Removes faults, largest chunks first, while the seed still fails in the same way. Prints the remaining
+/// faults.
 pub(super) fn minimise(seed: u64, skip: &BTreeSet<usize>, broken: &str) {
     let (count, way) = (Options::draw(seed).faults.len(), way_of(broken));
     let began = SystemClock.monotonic();
@@ -22,7 +23,7 @@ pub(super) fn minimise(seed: u64, skip: &BTreeSet<usize>, broken: &str) {
         !said.green && way_of(&said.broken) == way
     };
     if !breaks(skip) {
-        println!("seed {seed} does not break in the same way again");
+        println!("seed {seed} does not fail in the same way again");
         return;
     }
     let faults = (0..count).filter(|fault| !skip.contains(fault)).collect();
@@ -42,7 +43,7 @@ fn listed<'a>(faults: impl IntoIterator<Item = &'a usize>) -> String {
     faults.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// How a seed broke, without the numbers and names of this time.
+/// Returns a failure message without the numbers and ids that vary between runs.
 fn way_of(broken: &str) -> String {
     let said = broken.split_once(": ").map_or(broken, |(_, said)| said);
     said.split_whitespace()
@@ -52,7 +53,7 @@ fn way_of(broken: &str) -> String {
         .join(" ")
 }
 
-/// What is left of a list when parts of it are left out, as long as `breaks` says that the rest still breaks.
+/// Removes chunks from the list for as long as `fails` is true of the rest.
 fn smallest(mut kept: Vec<usize>, breaks: impl Fn(&[usize]) -> bool) -> Vec<usize> {
     let mut size = kept.len().div_ceil(2);
     while size > 0 {
@@ -85,10 +86,10 @@ mod tests {
 
     #[test]
     fn a_way_to_break_has_no_numbers() {
-        let first = "at 812 ms: execution 12.0 of run 7.0#1 was begun and never committed";
-        let again = "at 93 ms: execution 1.4 of run 22.0#0 was begun and never committed";
+        let first = "at 812 ms: execution 12.0 of run 7.0#1 was started but never committed";
+        let again = "at 93 ms: execution 1.4 of run 22.0#0 was started but never committed";
         assert_eq!(way_of(first), way_of(again));
-        assert_eq!(way_of(first), "execution of run was begun and never committed");
-        assert_ne!(way_of(first), way_of("at 812 ms: it did not drain: 1 executing"));
+        assert_eq!(way_of(first), "execution of run was started but never committed");
+        assert_ne!(way_of(first), way_of("at 812 ms: the cluster did not drain: 1 executing"));
     }
 }

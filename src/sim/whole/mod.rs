@@ -1,9 +1,11 @@
-//! Whole clusters from one seed: three JobTrackers as they ship, consensus, store, leader's loop and peer port over tonic
-//! included, on hosts, disks and a network that are simulated, in one process and one thread, on virtual time.
+//! Deterministic simulation of a full cluster. Three or five real JobTrackers, including consensus, the
+//! store, the leader loop and the peer port over tonic, run on simulated hosts, disks and a simulated
+//! network. Everything runs on one thread in virtual time.
 //!
-//! What is real and what is not: `docs/decisions/simulation.md`. A run has two phases: faults, then healing, after which it
-//! must come to rest; what is checked on the way is in `book` (all apply the same, what is acknowledged is there) and
-//! `sim::history`, what is checked in the end in `sim::promises`.
+//! `docs/decisions/simulation.md` lists which parts are real. A run has a fault phase and a healing phase,
+//! after which the cluster must drain. During the run, `book` checks that all nodes apply the same entries
+//! and that acknowledged commands are in the log, and `sim::history` checks the replies. `sim::promises`
+//! checks the final state.
 
 mod alone;
 mod asking;

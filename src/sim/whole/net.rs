@@ -1,8 +1,8 @@
-//! The network between the JobTrackers: connections as TCP makes them, under tonic as it ships.
+//! The simulated network between the JobTrackers: TCP-like connections underneath the real tonic stack.
 //!
-//! Bytes of one direction keep their order, those of different connections do not. What a lossy link drops is sent again
-//! and comes late, and so does all behind it; what a cut link holds comes when it heals, if both ends still wait for it.
-//! A process that dies closes its connections; a host without power says nothing any more.
+//! Bytes stay in order within one direction of a connection, but not across connections. A lost segment is
+//! retransmitted, which delays everything behind it. Data on a cut path arrives after the path heals, if both
+//! ends are still open. A killed process closes its connections, but a host that loses power sends nothing.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -23,14 +23,14 @@ use super::trace::Trace;
 use crate::raft::{Dial, DialError, Dialing, Socket};
 use crate::store::mem_disk::Crash;
 
-/// As TCP's connector waits.
+/// The connect timeout, as in the real TCP connector.
 const CONNECT_WITHIN: Duration = Duration::from_secs(1);
-/// Bytes that may be under way in one direction.
+/// The maximum number of bytes in flight in one direction.
 const UNDER_WAY_MAX: usize = 1 << 20;
-/// A segment that was lost, or met a cut, is sent again after this.
+/// The retransmission delay for a segment that was lost or hit a cut path.
 const SENT_AGAIN: Ms = 200;
 
-/// One direction between two hosts.
+/// The conditions of the network path from one host to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Way {
     pub(super) cut: bool,
@@ -56,15 +56,15 @@ enum Packet {
 struct End {
     host: usize,
     inbox: BytesMut,
-    /// On their way to this end, in order.
+    /// The packets in flight to this end, in order.
     coming: VecDeque<Packet>,
     under_way: usize,
     arrives_at: Ms,
     opened: bool,
     refused: bool,
-    /// The other end says nothing any more.
+    /// Whether the other end has closed the connection.
     ended: bool,
-    /// Nobody is here any more.
+    /// Whether this end has been dropped.
     gone: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
@@ -97,7 +97,7 @@ struct State {
     trace: Trace,
 }
 
-/// See the module. Clones are the same network.
+/// The simulated network. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(super) struct Net(Arc<Mutex<State>>);
 
@@ -125,7 +125,7 @@ impl Net {
         self.0.lock().ways[from][to]
     }
 
-    /// Everything that arrives until `now`.
+    /// Delivers all packets that are due by `now`.
     pub(super) fn deliver(&self, now: Ms) {
         let mut state = self.0.lock();
         state.now = now;
@@ -135,7 +135,7 @@ impl Net {
         }
     }
 
-    /// A process listens on its host's address.
+    /// Starts listening on a host's address.
     pub(super) fn listen(&self, host: usize, address: &str) -> Incoming {
         let listener = Listener { host, waiting: VecDeque::new(), waker: None };
         let mut state = self.0.lock();
@@ -144,7 +144,7 @@ impl Net {
         Incoming { net: self.clone(), address: address.to_owned() }
     }
 
-    /// The process on a host has ended.
+    /// Closes a host's listener and connections after its process ended.
     pub(super) fn down(&self, host: usize, how: Crash) {
         let mut state = self.0.lock();
         state.listeners.retain(|_, listener| listener.host != host);
@@ -200,7 +200,7 @@ impl State {
             Packet::Data(bytes) => {
                 ends[to].under_way -= bytes.len();
                 if ends[to].gone {
-                    // As a reset: there is nobody to read it.
+                    // This end is closed, so respond as a TCP reset would.
                     return self.send(connection, 1 - to, Packet::Close);
                 }
                 ends[to].inbox.extend_from_slice(&bytes);
@@ -223,7 +223,7 @@ impl State {
         }
     }
 
-    /// Nobody reads or writes on this side any more.
+    /// Closes one end of a connection.
     fn leave(&mut self, connection: u64, side: usize, says_so: bool) {
         let Some(ends) = self.connections.get_mut(&connection) else { return };
         if ends[side].gone {
@@ -273,7 +273,7 @@ impl Dial for Dialer {
     }
 }
 
-/// Hosts have addresses like `10.0.0.1:5871`, the first one host 0.
+/// Returns a host's address. Host 0 is `10.0.0.1:5871`.
 pub(super) fn address_of(host: usize) -> String {
     format!("10.0.0.{}:5871", host + 1)
 }
@@ -295,7 +295,7 @@ impl Net {
     }
 }
 
-/// One end of a connection, for whoever reads and writes it.
+/// The socket for one end of a simulated connection.
 #[derive(Debug)]
 pub(super) struct Stub {
     net: Net,
@@ -304,7 +304,7 @@ pub(super) struct Stub {
 }
 
 impl Stub {
-    /// Whether anybody listens there.
+    /// Waits for the handshake and returns whether the connection was accepted.
     async fn opened(&self) -> bool {
         std::future::poll_fn(|context| {
             let mut state = self.net.0.lock();
@@ -385,7 +385,7 @@ impl AsyncWrite for Stub {
     }
 }
 
-/// Connections as they come in.
+/// The stream of accepted connections.
 #[derive(Debug)]
 pub(super) struct Incoming {
     net: Net,

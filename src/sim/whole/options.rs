@@ -1,6 +1,6 @@
-//! What a seed draws before anything happens: the shape of the cluster, how busy it is, and which faults it meets when.
+//! The random configuration of a seed: the cluster's shape, its load, and its schedule of faults.
 //!
-//! Swarm testing: most seeds leave most faults out, so that each gets worlds in which it dominates.
+//! This is swarm testing: most seeds omit most kinds of fault, so that each kind dominates in some seeds.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,14 +17,14 @@ use crate::store::mem_disk::{Crash, Temper};
 
 #[derive(Clone, Debug)]
 pub(super) struct Options {
-    /// How many JobTrackers there are.
+    /// The number of JobTrackers.
     pub(super) hosts: usize,
-    /// How long faults go on.
+    /// The duration of the fault phase.
     pub(super) safety: Ms,
     pub(super) trackers: usize,
-    /// Something is asked every so many milliseconds, on average.
+    /// The average interval between client requests.
     pub(super) asks_every: Ms,
-    /// How long the longest executions take.
+    /// The maximum duration of an execution.
     pub(super) longest_work: Ms,
     pub(super) way: Way,
     pub(super) raft: RaftConfig,
@@ -41,34 +41,34 @@ pub(super) struct Fault {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum What {
-    /// A process or a host goes down, and comes up again.
+    /// A process or host crashes and restarts.
     Crash(Aim, Crash),
-    /// All hosts lose their power at once.
+    /// All hosts lose power at once.
     Blackout,
     Freeze(Aim),
-    /// One host cut off from the others.
+    /// One host is partitioned from the others.
     Isolate(Aim),
-    /// So many hosts, from the first on, are cut off from the others.
+    /// `count` hosts, starting at `first`, are partitioned from the others.
     Split {
         first: usize,
         count: usize,
     },
-    /// One direction between two hosts.
+    /// One direction between two hosts is cut.
     OneWay(usize, usize),
     Lossy(Way),
     SlowDisk(Aim, Temper),
     /// Syncs fail, so the node stops itself.
     BadDisk(Aim),
-    /// Nothing more can be written, so the node stops itself.
+    /// Writes fail for lack of space, so the node stops itself.
     FullDisk(Aim),
-    /// A host loses all that it had, and comes back as a new node that has to be admitted.
+    /// A host loses all its data and returns as a new node that must be admitted.
     Wipe(usize),
     Clock(usize, i64),
-    /// A wall clock that goes wrong by so many microseconds a second.
+    /// A wall clock drifts by this many microseconds per second.
     Drift(usize, i64),
-    /// A process is asked to end, and comes back.
+    /// A process shuts down gracefully and restarts.
     Restart(usize),
-    /// The leader is asked to hand over to this host.
+    /// The leader is asked to transfer leadership to this host.
     HandOver(usize),
     TrackerDies(usize),
     TrackerFreezes(usize),
@@ -122,7 +122,7 @@ impl Options {
                 terminate_grace: Duration::from_secs(1),
                 ..SessionTimes::default()
             },
-            // The disk that is looked at is the real one under the snapshots.
+            // Disable the free space check, because it would measure the real disk that holds the snapshots.
             disk_free_min_percent: 0,
             ..NodeOptions::on_loopback(format!("n{}", number + 1), "")
         }
@@ -135,7 +135,8 @@ fn draw_faults(rng: &mut Rng, safety: Ms, hosts: usize, trackers: usize) -> Vec<
         families = vec![0, rng.below(FAMILIES)];
     }
     let gap = *rng.pick(&[600, 1_500, 4_000]);
-    // One clock at most is wrong in a seed: what others heard of it is believed for a minute, also while it is down.
+    // Only one host per seed gets a wrong clock, because the others trust its last reading for a minute, even
+    // while it is down.
     let wrong_clock = rng.below(hosts);
     let (mut faults, mut at) = (Vec::new(), 3_000);
     while at < safety {
@@ -143,7 +144,7 @@ fn draw_faults(rng: &mut Rng, safety: Ms, hosts: usize, trackers: usize) -> Vec<
         let lasts = match rng.between(0, 99) {
             0..=44 => rng.between(50, 600),
             45..=84 => rng.between(600, 4_000),
-            // Longer than it takes to lead elsewhere and to take a silent TaskTracker's work back.
+            // Long enough to elect another leader and to reclaim a silent TaskTracker's executions.
             _ => rng.between(4_000, 14_000),
         };
         faults.push(Fault { at, lasts, what: draw(rng, family, hosts, trackers, wrong_clock) });
@@ -198,8 +199,8 @@ impl fmt::Display for Options {
         let RaftConfig { election_timeout_min, snapshot_entries, keep_entries, hand_over, .. } = &self.raft;
         write!(
             f,
-            "faults {} in {}s, JobTrackers {}, TaskTrackers {}, work {}ms, ask/{}ms, delay {:?}ms, election {election_timeout_min}, snapshot/{snapshot_entries} keep \
-             {keep_entries}, hand over {hand_over}, seal {}B/{:?} flush {}B",
+            "faults {} in {}s, JobTrackers {}, TaskTrackers {}, work {}ms, request/{}ms, delay {:?}ms, election {election_timeout_min}, snapshot/{snapshot_entries} keep \
+             {keep_entries}, fast failover {hand_over}, seal {}B/{:?} flush {}B",
             self.faults.len(),
             self.safety / 1000,
             self.hosts,

@@ -1,7 +1,8 @@
-//! TaskTrackers in the whole world: the rules of the SDK's session (`sim::tracker`), and streams to whichever JobTracker
-//! leads, over links of their own.
+//! The TaskTrackers of the full-cluster simulation. They follow the session model in `sim::tracker` and have
+//! their own simulated streams to the leader.
 //!
-//! Outside: the SDK's own code and the client port; what is between a stream and the leader's loop is as in `rpc`.
+//! The SDK's code and the client port are not included. The path from a stream to the leader's loop mirrors
+//! `rpc`.
 
 use std::collections::VecDeque;
 
@@ -23,9 +24,9 @@ use crate::machine::command::{Completion, ReclaimReason};
 use crate::machine::reply::Push;
 use crate::planted::{self, Bug};
 
-/// A connection that is silent for so long is dead.
+/// The time after which a silent connection is considered dead.
 pub(super) const KEEPALIVE: Ms = 3_000;
-/// What a cut holds is sent again after this.
+/// The retransmission delay during a partition.
 const SENT_AGAIN: Ms = 200;
 
 /// One open stream.
@@ -104,7 +105,7 @@ impl World {
         if self.cut_until[number] > self.now {
             return;
         }
-        // Two may think that they lead; either may be found first.
+        // Two nodes may both believe that they lead, and either may be found first.
         let first = self.rng.below(self.hosts.len());
         let order = (0..self.hosts.len()).map(|host| (host + first) % self.hosts.len());
         let Some((host, leader)) = order.into_iter().find_map(|host| leads(&host)) else { return };
@@ -135,7 +136,7 @@ impl World {
         self.at(at, Happening::ToLeader { stream });
     }
 
-    /// The next message of a stream reaches the JobTracker.
+    /// Delivers the next message of a stream to the JobTracker.
     pub(super) fn tell_leader(&mut self, stream: u64) {
         let Some(link) = self.links.get_mut(&stream) else { return };
         if self.cut_until[link.tracker] > self.now {
@@ -152,7 +153,7 @@ impl World {
                 }
                 let what = said(message);
                 let (lane, weight) = weight_of(&what);
-                let pass = leader.door.enter(lane, weight).expect("lanes hold far more than this world says");
+                let pass = leader.door.enter(lane, weight).expect("the admission queues hold far more than the simulation sends");
                 ToLeader::From { stream, what, pass }
             }
         };
@@ -162,19 +163,19 @@ impl World {
         }
     }
 
-    /// As `rpc` does: acknowledged only when a majority confirms that this node leads.
+    /// Acknowledges a heartbeat only after a majority confirms this node's leadership, as `rpc` does.
     fn answer_heartbeat(&self, host: usize, outbox: Outbox, sequence: u64) {
         let Some(up) = self.hosts[host].up.as_ref() else { return };
         let raft = up.tracker.raft().clone();
         self.hosts[host].spawn(async move {
             if planted::is(Bug::HeartbeatWithoutQuorum) || raft.read_index().await.is_ok() {
-                // A stream that is gone wants no answer.
+                // The stream may have closed.
                 let _ = outbox.try_send(Tells::HeartbeatAck(sequence));
             }
         });
     }
 
-    /// What the leaders said goes on its way.
+    /// Schedules the delivery of the leaders' outgoing messages.
     pub(super) fn collect_outboxes(&mut self) {
         let streams: Vec<u64> = self.links.keys().copied().collect();
         for stream in streams {
@@ -185,7 +186,7 @@ impl World {
                 let delay = self.rng.between(1, 4);
                 let is_push = matches!(message, ToTracker::Push { .. }) && !self.calm;
                 let copies = if is_push && self.rng.percent(2) { 2 } else { 1 };
-                let link = self.links.get_mut(&stream).expect("it was just seen");
+                let link = self.links.get_mut(&stream).expect("the stream exists");
                 link.to_tracker_at = link.to_tracker_at.max(self.now + delay);
                 let (at, tracker) = (link.to_tracker_at, link.tracker);
                 for _ in 0..copies {
@@ -214,12 +215,12 @@ impl World {
 
     pub(super) fn detached(&mut self, stream: u64) {
         if let Some(link) = self.links.remove(&stream) {
-            // A term that is over has forgotten the stream already.
+            // The send fails if the term has ended, which has already dropped the stream.
             let _ = link.leader.messages.send(ToLeader::Detached { stream });
         }
     }
 
-    /// The streams of a host whose process has ended.
+    /// Breaks the streams to a host whose process has ended.
     pub(super) fn streams_break(&mut self, host: usize, says_so: bool) {
         let on_host = |link: &&Link| link.host == host;
         let broken: Vec<(u64, usize)> = self
@@ -235,13 +236,14 @@ impl World {
         }
     }
 
-    /// User code begins.
+    /// Starts user code.
     fn begin_execution(&mut self, number: usize, push: &Push) -> Result<(), Broken> {
         let (tracker, start, execution) = (number, self.trackers[number].start, push.execution);
         self.may_begin(number, push)?;
         self.history.begun.insert(execution);
         self.trace.note("begin", &[self.now, number as u64, execution.as_u64()]);
-        // None is long in a healed world: it has to come to rest in time, however many wait for one slot.
+        // Executions are short after healing, so that the cluster drains in time even if many runs wait for
+        // one slot.
         let long = match self.rng.between(0, 9) {
             0..=5 => self.rng.between(2, 100),
             9 if !self.calm => self.rng.between(1_500, self.options.longest_work),
@@ -261,21 +263,21 @@ impl World {
         Ok(())
     }
 
-    /// What user code may take for granted.
+    /// Checks that the execution is committed and that no other healthy TaskTracker is running the same run.
     fn may_begin(&self, number: usize, push: &Push) -> Result<(), Broken> {
         let (run, execution) = (push.run, push.execution);
         let Some(known) = self.history.executions.get(&execution) else {
-            return Err(format!("L2: execution {execution} of run {run} was begun and never committed"));
+            return Err(format!("L2: execution {execution} of run {run} was started but never committed"));
         };
         if known.run != run {
             return Err(format!(
-                "L2: execution {execution} is of run {} and was begun as one of {run}",
+                "L2: execution {execution} belongs to run {} but was started for {run}",
                 known.run
             ));
         }
         if known.end == Some(End::Returned) {
             return Err(format!(
-                "L2: execution {execution} of run {run} was begun after it had been given back"
+                "L2: execution {execution} of run {run} was started after it had been returned"
             ));
         }
         if self.is_stalled(number) {
@@ -284,14 +286,16 @@ impl World {
         for (other, tracker) in self.trackers.iter().enumerate().filter(|(other, _)| *other != number) {
             if let Some(older) = tracker.running_of(run).filter(|older| !self.is_excused(other, *older)) {
                 return Err(format!(
-                    "L4: run {run} was begun as {execution} while {older} runs on w{other}, which was not stalled"
+                    "L4: run {run} was started as {execution} while {older} was running on \
+                     w{other}, which was not stalled"
                 ));
             }
         }
         Ok(())
     }
 
-    /// A process that was stalled, or user code that does not listen, or was too slow to stop after its run timeout.
+    /// Returns whether an overlap is permitted: the process is dead or stalled, the user code ignores stop
+    /// requests, or it was too slow to stop after its run timeout.
     fn is_excused(&self, tracker: usize, execution: ExecutionId) -> bool {
         let timed_out = End::Reclaimed(ReclaimReason::TimedOut);
         let end = self.history.executions.get(&execution).and_then(|execution| execution.end);
@@ -348,7 +352,7 @@ impl World {
         let stream = self.trackers[number].stream;
         self.trackers[number].die();
         self.backlogs[number].clear();
-        // A process that dies resets its connections; a host that dies does not.
+        // A crashed process resets its connections, but a crashed host does not.
         let delay = if self.rng.percent(70) { 3 } else { KEEPALIVE };
         if let Some(stream) = stream {
             self.after(delay, Happening::Detached { stream });
@@ -389,7 +393,7 @@ fn introduce(hello: Hello, stream_number: u64) -> session::Hello {
     session::Hello { node_group, identity, start, capacity, kinds, running, owed, draining, stream_number }
 }
 
-/// A message after the hello, in the leader's words.
+/// Converts a message other than the hello to the leader's message type.
 fn said(message: FromTracker) -> Said {
     match message {
         FromTracker::Hello(_) | FromTracker::Left => Said::Left,
@@ -423,7 +427,7 @@ fn heard(message: Tells) -> Option<ToTracker> {
         Tells::HeartbeatAck(sequence) => ToTracker::HeartbeatAck(sequence),
         Tells::CompletedAck(answers) => ToTracker::CompletedAck(answers),
         Tells::BizLogsAck(_) | Tells::SamplesAck(_) => return None,
-        // No operator asks for these there.
+        // No operator drains or resizes a TaskTracker in this simulation.
         Tells::Drain { .. } | Tells::Resize(_) => return None,
         Tells::Terminate { execution, .. } => ToTracker::Terminate(execution),
         Tells::Ask(executions) => ToTracker::Ask(executions),

@@ -1,4 +1,5 @@
-//! A JobTracker that lost all it had is a new node; an operator takes the old one out and makes the new one a voter.
+//! Simulates the replacement of a wiped JobTracker. It returns as a new node, and an operator removes the old
+//! node and makes the new one a voter.
 
 use super::super::history::Broken;
 use super::super::tracker::Ms;
@@ -8,14 +9,14 @@ use crate::raft::Member;
 use crate::store::mem_disk::Crash;
 use crate::store::{Node, NodeId};
 
-/// How often the operator looks.
+/// The interval between the operator's steps.
 const LOOKS_EVERY: Ms = 500;
 
 impl World {
-    /// A host loses all that it had, unless another one has and is not a voter again.
+    /// Wipes a host, unless another wiped host is not yet a voter again.
     ///
     /// # Errors
-    /// If its directory cannot be removed.
+    /// Fails if its directory cannot be removed.
     pub(super) fn wipe(&mut self, host: usize, lasts: Ms) -> Result<(), Broken> {
         let is_whole = self.hosts.iter().all(|host| !host.stranger);
         if !is_whole || !self.hosts[host].is_running() || self.hosts[host].id.is_none() {
@@ -29,7 +30,7 @@ impl World {
         Ok(())
     }
 
-    /// The operator does the next thing, and looks again later.
+    /// Performs the operator's next step and schedules another until the host is a voter.
     pub(super) fn readmit(&mut self, host: usize) {
         if self.is_voter_again(host) {
             self.hosts[host].stranger = false;
@@ -42,7 +43,7 @@ impl World {
         }
     }
 
-    /// Voters and learners, as the leader has them, and whether their change is half done.
+    /// Returns the leader's voters and learners, and whether a membership change is in progress.
     fn members(&self) -> Option<(Vec<NodeId>, Vec<NodeId>, bool)> {
         let metrics = self.hosts[self.leader()?].up.as_ref()?.tracker.raft().metrics();
         let ids = |members: Vec<Member>| members.into_iter().map(|member| member.id).collect();
@@ -67,7 +68,7 @@ impl World {
         let old = gone.filter(|gone| voters.contains(gone) || learners.contains(gone));
         self.hosts[leader].spawn(async move {
             let node = Node { name, peer_addr: address.clone(), client_addr: address };
-            // What does not come about now is asked for again.
+            // A step that fails is retried later.
             let _ = match old {
                 Some(gone) => raft.remove(gone).await,
                 None if is_known => raft.promote(id).await,

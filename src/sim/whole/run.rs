@@ -1,4 +1,4 @@
-//! What `raftsman-simulation` is asked for on its command line, and who does it.
+//! The command line of `raftsman-simulation`.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -14,25 +14,27 @@ Simulates whole clusters from seeds: JobTrackers, TaskTrackers and JobClients in
 
 Usage: raftsman-simulation --seed S | --seeds A..B | --seconds N | --regressions FILE | --planted [options]
 
-  --seed S            one world
-  --seeds A..B        the worlds from A up to and without B
-  --seconds N         as many worlds as begin within so many seconds by the clock
-  --from S            the first world of --seconds, else 0
-  --at-least N        so many worlds in any case, however long --seconds is
-  --regressions FILE  the seeds in a file, one a line, `#` begins a comment; before all others
-  --twice             each seed twice, else each twentieth; a trace hash that differs is a failure
-  --minimise          a seed that fails is run again with fewer and fewer faults
-  --skip N,M          leaves out these faults
-  --jobs N            so many processes at once; else one a core
-  --planted           looks for planted bugs instead, at most 50 seeds for each (build with feature planted-bugs)
-  --bug NAME          with --planted: only this one, of whatever lane
-  --faults            lists a seed's faults and ends
-  --trace             one seed in this process, with all its events on stderr
-  --of TEXT           one seed in this process, with the commands and replies that contain TEXT
-  --help              this text
+  --seed S            Run one seed
+  --seeds A..B        Run the seeds from A up to but excluding B
+  --seconds N         Keep starting seeds for N seconds of real time
+  --from S            The first seed for --seconds (default: 0)
+  --at-least N        Run at least N seeds, even if --seconds has elapsed
+  --regressions FILE  First run the seeds in FILE, one per line; `#` starts a comment
+  --twice             Run every seed twice and fail if the traces differ (default: every twentieth)
+  --minimise          Rerun a failing seed with fewer and fewer faults
+  --skip N,M          Omit the faults with these numbers
+  --jobs N            The number of parallel processes (default: one per core)
+  --planted           Search for planted bugs, with up to 50 seeds each (needs the planted-bugs feature)
+  --bug NAME          With --planted: search only for this bug, from any suite
+  --faults            List a seed's faults and exit
+  --trace             Run one seed in this process and print all events to stderr
+  --of TEXT           Run one seed in this process and print the commands and replies that contain TEXT
+  --help              Print this help
 
-Exit code: 0 all passed; 1 a seed broke, a trace differed, a planted bug was missed; 2 unknown, because events that must
-not be rare were, or because the command line is wrong.";
+Exit codes:
+  0  All seeds passed
+  1  A seed failed, two traces differed, or a planted bug was missed
+  2  Coverage was too low to be conclusive, or the command line is invalid";
 
 #[derive(Clone, Debug, Default)]
 struct Args {
@@ -51,11 +53,11 @@ struct Args {
     faults: bool,
     trace: bool,
     of: Option<String>,
-    /// This process is the one that runs the seed.
+    /// Whether to run the seed in this process instead of a child process.
     here: bool,
 }
 
-/// The whole of `raftsman-simulation`.
+/// The entry point of `raftsman-simulation`.
 pub fn main() -> ExitCode {
     let args = match parse(std::env::args().skip(1)) {
         Ok(args) => args,
@@ -69,7 +71,7 @@ pub fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if !cfg!(tokio_unstable) {
-        eprintln!("built without `--cfg tokio_unstable`: a seed need not give the same history twice");
+        eprintln!("built without `--cfg tokio_unstable`, so seeds may not be reproducible");
     }
     match args.seeds.as_slice() {
         [seed] if args.faults => list_faults(*seed),
@@ -84,7 +86,7 @@ pub fn main() -> ExitCode {
 fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
     let mut args = Args::default();
     while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or_else(|| format!("{word} wants a value"));
+        let mut value = || words.next().ok_or_else(|| format!("{word} requires a value"));
         match word.as_str() {
             "--help" | "-h" => args.help = true,
             "--seed" => args.seeds.push(number(&value()?)?),
@@ -103,11 +105,11 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
             "--trace" => args.trace = true,
             "--of" => args.of = Some(value()?),
             "--here" => args.here = true,
-            other => return Err(format!("{other:?} is not known")),
+            other => return Err(format!("unknown argument {other:?}")),
         }
     }
     let has_work = !args.seeds.is_empty() || !args.regressions.is_empty() || args.seconds.is_some();
-    if has_work || args.planted || args.help { Ok(args) } else { Err("no seed is given".into()) }
+    if has_work || args.planted || args.help { Ok(args) } else { Err("no seeds to run; pass --seed, --seeds, --seconds, --regressions or --planted".into()) }
 }
 
 fn of(args: Args) -> Batch {
@@ -131,7 +133,7 @@ fn hunt(args: &Args) -> ExitCode {
 
 #[cfg(not(feature = "planted-bugs"))]
 fn hunt(args: &Args) -> ExitCode {
-    eprintln!("no bug is planted here, not even {:?}: build with the feature planted-bugs", args.bug);
+    eprintln!("this build has no planted bugs (--bug: {:?}); build with the planted-bugs feature", args.bug);
     ExitCode::from(2)
 }
 
@@ -168,8 +170,8 @@ mod tests {
     #[test]
     fn a_command_line_without_work_or_with_unknown_words_is_refused() {
         for line in ["--twice", "--seeds 3", "--seed x", "--seconds", "--what"] {
-            assert!(parse(words(line)).is_err(), "{line:?} was taken");
+            assert!(parse(words(line)).is_err(), "{line:?} was accepted");
         }
-        assert_eq!(parse(words("--seeds 3..5 --seed 9")).expect("it is right").seeds, [3, 4, 9]);
+        assert_eq!(parse(words("--seeds 3..5 --seed 9")).expect("the arguments are valid").seeds, [3, 4, 9]);
     }
 }

@@ -1,4 +1,4 @@
-//! One hash over all that happened, so that two runs of a seed can be compared by one number.
+//! A running hash of all events, so that two runs of a seed can be compared by one number.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ const PRIME: u64 = 0x0000_0100_0000_01B3;
 struct Hash {
     value: u64,
     events: u64,
-    /// Prints each event.
+    /// Whether to print each event.
     loud: bool,
 }
 
-/// Clones are the same trace.
+/// The event hash of a run. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(super) struct Trace(Arc<Mutex<Hash>>);
 
@@ -33,7 +33,7 @@ impl Trace {
         }
     }
 
-    /// The hash so far, and how many events it covers.
+    /// Returns the current hash and the number of events that it covers.
     pub(super) fn value(&self) -> (u64, u64) {
         let hash = self.0.lock();
         (hash.value, hash.events)

@@ -1,7 +1,8 @@
-//! The whole world of one seed, a millisecond at a time: the network delivers, people do what they do, then each host runs.
+//! The main loop of the full-cluster simulation. In each millisecond, the network delivers packets, scheduled
+//! events are handled, and then every host runs.
 //!
-//! Within a millisecond the order is fixed, all chance comes from the seed, and no thread but this one does anything: the
-//! same seed is the same history, which `trace` sums up in a number.
+//! The order within a millisecond is fixed, all randomness comes from the seed, and only one thread runs. The
+//! same seed therefore gives the same history, which `trace` summarises as a hash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,11 +28,12 @@ use crate::raft::Member;
 use crate::store::Node;
 
 const TRACKER_WAKES: Ms = 100;
-/// How far right clocks are off.
+/// The maximum error of a correct clock.
 pub(super) const SKEW: Ms = 15;
-/// How often all tables of a JobTracker are checked.
+/// The interval between checks of all tables of a JobTracker.
 const CHECK_EVERY: Ms = 1_000;
-/// A cluster without faults, led for so long, has settled all that was due when that began.
+/// After this long with a stable leader and no faults, the cluster has processed everything that was due
+/// before.
 const SETTLES_WITHIN: Ms = 6_000;
 
 #[derive(Debug)]
@@ -72,25 +74,25 @@ pub(super) struct World {
     pub(super) book: Book,
     pub(super) history: History,
     pub(super) asking: Asking,
-    /// Who led which term.
+    /// The host that led each term.
     terms: BTreeMap<u64, usize>,
     pub(super) trackers: Vec<Tracker>,
     pub(super) backlogs: Vec<Vec<Happening>>,
     pub(super) thawed: Vec<Ms>,
-    /// Until when each TaskTracker reaches no JobTracker.
+    /// The time until which each TaskTracker is partitioned from all JobTrackers.
     pub(super) cut_until: Vec<Ms>,
     pub(super) links: BTreeMap<u64, Link>,
     pub(super) streams: u64,
     pub(super) deaf: BTreeSet<ExecutionId>,
-    /// Faults that are under way, by what they disturb.
+    /// The number of active faults.
     pub(super) active: usize,
-    /// When the last fault ended, or the leader changed.
+    /// The time at which the last fault ended or the leader last changed.
     good_since: Ms,
     led_by: Option<usize>,
-    /// No more faults: the world heals.
+    /// Whether the healing phase has begun, in which no faults are injected.
     pub(super) calm: bool,
     pub(super) met: BTreeMap<&'static str, u64>,
-    // Dropped last: the hosts' directories.
+    // The hosts' directories. This field is last so that it is dropped after the hosts.
     _dir: TempDir,
 }
 
@@ -171,7 +173,7 @@ impl World {
         }
     }
 
-    /// All ways between hosts as the seed has them.
+    /// Resets all network paths to the seed's default conditions.
     pub(super) fn set_ways(&self) {
         for from in 0..self.hosts.len() {
             (0..self.hosts.len()).for_each(|to| self.net.set_way(from, to, self.options.way));
@@ -195,10 +197,10 @@ impl World {
         *self.met.entry(what).or_default() += 1;
     }
 
-    /// All processes start, and one of them is told who the cluster is.
+    /// Starts all processes and initialises the cluster on the first one.
     ///
     /// # Errors
-    /// If that does not work.
+    /// Fails if the processes do not start.
     pub(super) fn begin(&mut self) -> Result<(), Broken> {
         for number in 0..self.hosts.len() {
             self.start_host(number);
@@ -219,7 +221,7 @@ impl World {
         let raft = self.hosts[0].up.as_ref().expect("all are up").tracker.raft().clone();
         self.hosts[0].spawn(async move {
             if let Err(error) = raft.initialize("simulated", members).await {
-                panic!("the cluster cannot be made: {error}");
+                panic!("cannot initialise the cluster: {error}");
             }
         });
         self.after(500, Happening::Ask);
@@ -233,7 +235,7 @@ impl World {
     }
 
     /// # Errors
-    /// The first promise that was broken.
+    /// Returns the first violated guarantee.
     pub(super) fn run_until(&mut self, when: Ms) -> Result<(), Broken> {
         while self.now < when {
             self.tick()?;
@@ -241,10 +243,10 @@ impl World {
         Ok(())
     }
 
-    /// One millisecond.
+    /// Advances the simulation by one millisecond.
     ///
     /// # Errors
-    /// The first promise that was broken.
+    /// Returns the first violated guarantee.
     pub(super) fn tick(&mut self) -> Result<(), Broken> {
         self.now += 1;
         self.clock.store(self.now, Ordering::Relaxed);
@@ -258,7 +260,8 @@ impl World {
             ended.extend(self.hosts[number].tick(self.now).map(|why| (number, why)));
         }
         self.read_logs()?;
-        // Afterwards: what a process applied and acknowledged before its end counts.
+        // Handle exits after reading the logs, because entries that a process applied and acknowledged before
+        // its exit still count.
         for (number, why) in ended {
             self.process_ended(number, &why)?;
         }
@@ -269,7 +272,7 @@ impl World {
         Ok(())
     }
 
-    /// What was applied in this millisecond, on all hosts.
+    /// Records the entries that the hosts applied in this millisecond.
     fn read_logs(&mut self) -> Result<(), Broken> {
         let mut missed = 0;
         for host in &mut self.hosts {
@@ -282,24 +285,25 @@ impl World {
                         self.trace.note("applied", &[self.now, number as u64, applied.log_id.index, digest]);
                         self.book.write(number, applied)?;
                     }
-                    // Applying the log again takes no time here. The oldest are missed, which others have told.
+                    // A replay takes no virtual time and can overflow the channel. The missed entries are the
+                    // oldest, which other hosts have already recorded.
                     Err(tokio::sync::broadcast::error::TryRecvError::Lagged(count)) => missed += count,
                     Err(_) => break,
                 }
             }
         }
-        *self.met.entry("entries applied again and not compared").or_default() += missed;
+        *self.met.entry("replayed entries that were not compared").or_default() += missed;
         let truth = self.truth() + Millis::new(SKEW);
         self.book.tell(&mut self.history, truth)
     }
 
-    /// A vote that was given is never taken back, also not by a restart.
+    /// Checks that no node withdraws a vote, even across a restart.
     fn watch_votes(&mut self) -> Result<(), Broken> {
         for host in &mut self.hosts {
             let Some(now) = host.up.as_ref().and_then(|up| up.log.promised()) else { continue };
             let Some(before) = host.promised.replace(now) else { continue };
             let (was, is) = (&before.leader_id, &now.leader_id);
-            // Whoever voted for another one follows the leader that the term got.
+            // A node that voted for another candidate may still follow the term's elected leader.
             let follows = now.committed && !before.committed;
             let keeps = was.voted_for == is.voted_for && now.committed >= before.committed;
             if is.term < was.term || (is.term == was.term && !keeps && !follows) {
@@ -309,7 +313,7 @@ impl World {
         Ok(())
     }
 
-    /// At most one leader in a term; and since when the cluster is well.
+    /// Checks that each term has at most one leader, and tracks how long the cluster has been healthy.
     fn watch_leaders(&mut self) -> Result<(), Broken> {
         let mut leaders = Vec::new();
         for host in &self.hosts {
@@ -340,7 +344,7 @@ impl World {
         Ok(())
     }
 
-    /// Whoever leads the newest term, as far as it knows.
+    /// Returns the host that believes it leads the highest term.
     pub(super) fn leader(&self) -> Option<usize> {
         let leads = |host: &Host| {
             let seen = host.up.as_ref()?.leadership.borrow().clone();
@@ -412,10 +416,10 @@ impl World {
         Ok(())
     }
 
-    /// All tables of a JobTracker.
+    /// Checks the invariants of all tables of one JobTracker.
     ///
     /// # Errors
-    /// The first thing that does not fit.
+    /// Returns the first violation.
     pub(super) fn check(&mut self, host: usize) -> Result<(), Broken> {
         let Some(up) = self.hosts[host].up.as_ref() else { return Ok(()) };
         self.history.saw(Rare::Checks);
@@ -427,7 +431,8 @@ impl World {
     }
 }
 
-/// In memory where that is possible: snapshots are synced, and nobody needs them after the seed.
+/// Creates the snapshot directory, in memory if possible, because snapshots are synced and are not needed
+/// after the run.
 fn snapshots_dir() -> std::io::Result<TempDir> {
     let mut builder = tempfile::Builder::new();
     let builder = builder.prefix("raftsman-simulation-");
