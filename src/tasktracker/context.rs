@@ -1,4 +1,5 @@
-//! What user code is told about the execution it runs, and what it may tell back.
+//! [`JobContext`]: the information, stop signal, progress reporting and logging that user code gets for one
+//! execution.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,14 +16,14 @@ use super::{BizLogger, Journal};
 use crate::domain::{ExecutionId, Timestamp, TraceContext};
 use crate::wire::{pb, read_timestamp};
 
-/// Why an execution is told to stop.
+/// The reason why an execution is asked to stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StopCause {
-    /// Somebody cancelled or terminated it.
+    /// A user cancelled or terminated the job. The string is the user's reason and may be empty.
     Terminated(String),
-    /// It ran longer than the job's run timeout.
+    /// The execution exceeded the job's run timeout.
     TimedOut,
-    /// The TaskTracker is cut off from the cluster, which will soon run it elsewhere.
+    /// The TaskTracker has lost contact with the cluster, which will soon run the job elsewhere.
     CutOff,
     /// The TaskTracker is stopping and its drain timeout has passed.
     Draining,
@@ -40,19 +41,19 @@ impl fmt::Display for StopCause {
     }
 }
 
-/// The order to stop; shared by the session that gives it and the code that obeys.
+/// The stop signal of one execution. The session sets it and user code observes it.
 #[derive(Debug, Default)]
 pub(super) struct StopOrder {
     cause: OnceLock<StopCause>,
     given: Notify,
     heard: AtomicBool,
     killed: Notify,
-    /// What user code started and has to be over before the execution is.
+    /// Cleanup tasks that must finish before the execution counts as ended.
     rest: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl StopOrder {
-    /// The first cause stays.
+    /// Asks the execution to stop. Only the first cause is recorded.
     pub(super) fn give(&self, cause: StopCause) {
         let _ = self.cause.set(cause);
         self.given.notify_waiters();
@@ -60,33 +61,34 @@ impl StopOrder {
 
     async fn given(&self) {
         let mut given = pin!(self.given.notified());
-        // From here on no notice is missed.
+        // Register before checking the cause, so that a concurrent notification is not missed.
         given.as_mut().enable();
         if self.cause.get().is_none() {
             given.await;
         }
     }
 
-    /// It has not stopped in time.
+    /// Kills an execution that did not stop within its grace period.
     pub(super) fn kill(&self) {
         self.killed.notify_one();
     }
 
-    /// For the one who kills.
+    /// Waits until [`StopSignal::kill`] is called.
     pub(super) async fn killed(&self) {
         self.killed.notified().await;
     }
 
-    /// Whether user code noticed it. What ends with an error before that has failed by itself.
+    /// Returns whether user code has observed the signal. If it has not, an error from it is a failure of the
+    /// job and not an interruption.
     pub(super) fn is_heard(&self) -> bool {
         self.heard.load(Ordering::Relaxed)
     }
 
-    /// Waits for what [`JobContext::ends_after`] was told.
+    /// Waits for the tasks registered with [`JobContext::add_cleanup_task`].
     pub(super) async fn rest_is_over(&self) {
         loop {
             let Some(rest) = self.rest.lock().pop() else { return };
-            // One that panicked is over as well.
+            // A task that panicked also counts as finished.
             let _ = rest.await;
         }
     }
@@ -96,7 +98,7 @@ impl StopOrder {
     }
 }
 
-/// One execution, as user code sees it. Cloning is cheap.
+/// The context of one execution, passed to its runner. Cloning is cheap.
 #[derive(Clone)]
 pub struct JobContext {
     push: Arc<pb::JobPush>,
@@ -123,28 +125,28 @@ impl JobContext {
         JobContext { push, stop, journal, deadline, tasktracker }
     }
 
-    /// A number that only grows from one execution of a run to the next: hand it to what the job writes to, and let
-    /// that refuse a smaller one than it has seen.
+    /// Returns a number that increases with each execution of a run. Pass it to the systems that the job
+    /// writes to, and have them reject a token smaller than the largest they have seen.
     pub fn fencing_token(&self) -> u64 {
         self.push.execution
     }
 
-    /// The execution's id; as a number it is the fencing token.
+    /// Returns the execution's id. Its numeric value is the fencing token.
     pub fn execution_id(&self) -> ExecutionId {
         ExecutionId::from_u64(self.push.execution)
     }
 
-    /// Such as `42.0`.
+    /// Returns the job id, such as `42.0`.
     pub fn job_id(&self) -> &str {
         &self.push.job_id
     }
 
-    /// Such as `42.0/3`.
+    /// Returns the run id, such as `42.0/3`. It is the same for every retry.
     pub fn run_id(&self) -> &str {
         &self.push.run_id
     }
 
-    /// The submitter's name of the job.
+    /// Returns the submitter's name for the job.
     pub fn task_id(&self) -> &str {
         &self.push.task_id
     }
@@ -167,7 +169,7 @@ impl JobContext {
         &self.push.params
     }
 
-    /// Which attempt at the run this is, from 1.
+    /// Returns the attempt number of this execution within its run, starting at 1.
     pub fn attempt(&self) -> u32 {
         self.push.attempt
     }
@@ -177,64 +179,68 @@ impl JobContext {
         self.push.attempt > 1
     }
 
-    /// How many retries the run has used: attempts after an outcome that asked for one.
+    /// Returns the number of retries that the run has used. Reclaims are not included.
     pub fn retries(&self) -> u32 {
         self.push.retries
     }
 
-    /// How often the run was taken back from a TaskTracker that was gone.
+    /// Returns how many times the run was reclaimed from a TaskTracker that went offline.
     pub fn reclaims(&self) -> u32 {
         self.push.reclaims
     }
 
-    /// The identity of the TaskTracker that runs it.
+    /// Returns the identity of the TaskTracker that runs this execution.
     pub fn tasktracker(&self) -> &str {
         &self.tasktracker
     }
 
-    /// The planned instant of the run; a retry does not change it. The epoch if the cluster did not tell.
+    /// Returns the run's scheduled time, which a retry does not change. Returns the Unix epoch if the cluster
+    /// did not send one.
     pub fn planned_time(&self) -> Timestamp {
         self.push.planned_time.and_then(|at| read_timestamp(at).ok()).unwrap_or_default()
     }
 
-    /// When the run timeout will stop the execution; `None` without one.
+    /// Returns when the run timeout will stop the execution, or `None` if the job has no run timeout.
     pub fn deadline(&self) -> Option<Instant> {
         self.deadline
     }
 
-    /// W3C trace context of the submit.
+    /// Returns the W3C trace context of the submit, if it had one.
     pub fn trace(&self) -> Option<TraceContext> {
         let trace = self.push.trace.clone()?;
         Some(TraceContext { traceparent: trace.traceparent, tracestate: trace.tracestate })
     }
 
-    /// Waits until the execution is told to stop; some time later its future is dropped.
+    /// Waits until the execution is asked to stop. If the runner does not return within a grace period, its
+    /// future is dropped.
     pub async fn cancelled(&self) {
         self.stop.given().await;
         self.stop.hear();
     }
 
+    /// Returns whether the execution has been asked to stop.
     pub fn is_cancelled(&self) -> bool {
         self.stop_cause().is_some()
     }
 
-    /// Why it is told to stop; `None` while it is not.
+    /// Returns why the execution was asked to stop, or `None` if it was not.
     pub fn stop_cause(&self) -> Option<&StopCause> {
         self.stop.cause.get().inspect(|_| self.stop.hear())
     }
 
-    /// The execution ends only after this task, though its future was dropped.
+    /// Delays the end of the execution until `task` finishes, even if the runner's future was dropped.
     #[cfg(feature = "cli")]
     pub(super) fn ends_after(&self, rest: JoinHandle<()>) {
         self.stop.rest.lock().push(rest);
     }
 
-    /// Tells how far it is; `total` 0 means unknown. Only the latest is sent.
+    /// Reports progress. A `total` of 0 means unknown. If several updates are pending, only the latest is
+    /// sent.
     pub fn progress(&self, done: u64, total: u64) {
         self.journal.progress(self.execution_id(), done, total);
     }
 
-    /// Writes lines into the job log.
+    /// Returns a logger that writes to the job log.
     pub fn biz_logger(&self) -> BizLogger {
         BizLogger::new(self.execution_id(), Arc::clone(&self.journal))
     }

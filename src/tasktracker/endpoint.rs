@@ -1,8 +1,10 @@
-//! A small HTTP endpoint of a TaskTracker: how it is, what it runs, an order to stop, metrics; and LTS's own commands.
+//! The TaskTracker's optional HTTP endpoint: health, status, running jobs, job termination, metrics and LTS's
+//! HTTP commands.
 //!
-//! Off unless an address is given; on loopback unless told. Whoever is on this machine may stop jobs, but no web page of
-//! somebody else (`front`); from elsewhere he shows the TaskTracker's own token, if it has one. Every answer is asked of the
-//! loop, so a TaskTracker whose loop stands still is not healthy.
+//! It is disabled unless an address is configured, and it binds to loopback by default. Any local caller may
+//! terminate jobs, except cross-site browser requests (see `front`). Remote callers must present the
+//! TaskTracker's own token, if it has one. Health and status are read from the main loop, so a TaskTracker
+//! with a stalled loop is not reported as healthy.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -36,14 +38,14 @@ use crate::process::{self, Probe, ProcessInfo};
 use crate::tls::{Incoming, Port};
 use crate::wire::{ANY_IDENTITY, LtsAnswer, Reason, lts_parameters};
 
-/// What a request may have as its body: the parameters of one command.
+/// The maximum size of a request body, which holds only the parameters of one command.
 const BODY_BYTES_MAX: usize = 64 << 10;
 /// How long a request body may stall.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
-/// LTS's command that changes something, by GET too.
+/// The only LTS command that changes state. It is accepted with GET as well as POST.
 const TERMINATE: &str = "job_terminate_cmd";
 
-/// Reads `PORT` or `ADDRESS:PORT`; a port alone is on loopback.
+/// Parses `PORT` or `ADDRESS:PORT`. A bare port binds to loopback.
 pub(super) fn address(text: &str) -> Result<SocketAddr, FieldError> {
     let port = text.parse().map(|port: u16| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port));
     port.or_else(|_| text.parse()).map_err(|_| {
@@ -59,19 +61,19 @@ struct Endpoint {
     token: Token,
 }
 
-const WHAT_THERE_IS: &str = "there is nothing at this path: /healthz, /status, /info, /jobs and /metrics are for GET, \
-    /jobs/ID/terminate is for POST, and LTS's commands are at /-/COMMAND\n";
+const WHAT_THERE_IS: &str = "unknown path; use GET for /healthz, /status, /info, /jobs and /metrics, POST for \
+ /jobs/ID/terminate, or /-/COMMAND for LTS's commands\n";
 
-/// What a TaskTracker is called.
+/// The names and the token by which the endpoint validates requests.
 pub(super) struct Called {
     pub(super) identity: String,
-    /// Names by which browsers may reach the endpoint, beside the identity and the machine's.
+    /// Host names that browsers may use, in addition to the identity and the host's own name.
     pub(super) hosts: Vec<String>,
-    /// What it shows to JobTrackers.
+    /// The token that the TaskTracker presents to JobTrackers.
     pub(super) token: Token,
 }
 
-/// Where it listens, and whether in TLS.
+/// The endpoint's TCP listener and its TLS settings.
 pub(super) struct Listening {
     pub(super) listener: TcpListener,
     pub(super) port: Port,
@@ -91,7 +93,7 @@ impl Listener for Listening {
     }
 }
 
-/// From where a request comes.
+/// The remote address of a request.
 #[derive(Clone, Copy)]
 struct Remote(SocketAddr);
 
@@ -101,7 +103,7 @@ impl Connected<IncomingStream<'_, Listening>> for Remote {
     }
 }
 
-/// Serves until `over`.
+/// Serves requests until `shutdown` is cancelled.
 pub(super) async fn serve(
     listening: Listening,
     handle: TaskTrackerHandle,
@@ -127,7 +129,7 @@ pub(super) async fn serve(
         .with_state(endpoint);
     let router = front::guarded(router, hosts).into_make_service_with_connect_info::<Remote>();
     if let Err(error) = axum::serve(listening, router).with_graceful_shutdown(over.cancelled_owned()).await {
-        tracing::error!(%error, "the http endpoint ended");
+        tracing::error!(%error, "the http endpoint failed");
     }
 }
 
@@ -145,7 +147,7 @@ fn nothing() -> Response {
 }
 
 fn gone() -> Response {
-    let problem = "the tasktracker does not run any more";
+    let problem = "the tasktracker has stopped";
     answer(
         StatusCode::SERVICE_UNAVAILABLE,
         &json!({ "reason": Reason::ShuttingDown.as_str(), "message": problem }),
@@ -168,7 +170,7 @@ async fn healthz(State(endpoint): State<Endpoint>) -> Response {
 async fn status(State(endpoint): State<Endpoint>) -> Result<Response, Response> {
     let state = endpoint.state().await?;
     let running = state.running.len();
-    let mut body = serde_json::to_value(&state).expect("a state can be written as JSON");
+    let mut body = serde_json::to_value(&state).expect("the state serializes to JSON");
     body["running"] = running.into();
     Ok(answer(StatusCode::OK, &body))
 }
@@ -182,10 +184,10 @@ async fn jobs(State(endpoint): State<Endpoint>) -> Result<Response, Response> {
     Ok(answer(StatusCode::OK, &json!({ "jobs": state.running })))
 }
 
-/// Somebody who may stop jobs here.
+/// An extractor that accepts only callers who may terminate jobs on this TaskTracker.
 struct Trusted;
 
-const NOT_TRUSTED: &str = "from another machine this needs the token that the tasktracker has itself, as `authorization: Bearer TOKEN`";
+const NOT_TRUSTED: &str = "requests from another host must send the tasktracker's own token as `authorization: Bearer TOKEN`";
 
 impl FromRequestParts<Endpoint> for Trusted {
     type Rejection = Response;
@@ -217,15 +219,15 @@ async fn terminate(
     match endpoint.handle.terminate(&execution, reason).await {
         Err(_) => gone(),
         Ok(0) => {
-            let message = format!("{execution} does not run here");
+            let message = format!("{execution} is not running on this tasktracker");
             let body = json!({ "reason": Reason::RunNotFound.as_str(), "message": message });
             answer(StatusCode::NOT_FOUND, &body)
         }
-        Ok(told) => answer(StatusCode::ACCEPTED, &json!({ "told_to_stop": told })),
+        Ok(stopped) => answer(StatusCode::ACCEPTED, &json!({ "told_to_stop": stopped })),
     }
 }
 
-/// LTS's commands: `/{nodeIdentity}/{command}`, by GET or by a form.
+/// Handles LTS's commands at `/{nodeIdentity}/{command}`, with parameters in the query or in a form body.
 async fn command(
     State(endpoint): State<Endpoint>,
     Extension(may): Extension<Rights>,
@@ -234,7 +236,7 @@ async fn command(
     RawQuery(query): RawQuery,
     request: Request,
 ) -> Response {
-    // LTS's commands are all called so.
+    // The names of all LTS commands have this suffix.
     if !command.ends_with("_cmd") {
         return nothing();
     }
@@ -247,7 +249,7 @@ async fn command(
         let said = LtsAnswer::refused(Reason::Unauthenticated.as_str(), NOT_TRUSTED);
         return answer(
             StatusCode::UNAUTHORIZED,
-            &serde_json::to_value(said).expect("an answer can be written as JSON"),
+            &serde_json::to_value(said).expect("the response serializes to JSON"),
         );
     }
     let body = match Bytes::from_request(request, &()).await {
@@ -257,10 +259,10 @@ async fn command(
     let (status, said) = if [&*endpoint.identity, ANY_IDENTITY].contains(&identity.as_str()) {
         endpoint.command(&command, lts_parameters(query.as_deref(), &body)).await
     } else {
-        let problem = format!("this is {:?}, not {identity:?}", endpoint.identity);
+        let problem = format!("this tasktracker is {:?}, not {identity:?}", endpoint.identity);
         (StatusCode::BAD_REQUEST, LtsAnswer::refused(Reason::InvalidArgument.as_str(), problem))
     };
-    answer(status, &serde_json::to_value(said).expect("an answer can be written as JSON"))
+    answer(status, &serde_json::to_value(said).expect("the response serializes to JSON"))
 }
 
 impl Endpoint {
@@ -281,17 +283,17 @@ impl Endpoint {
                 let Some(job) = parameters.remove("jobId") else { return wrong("jobId is missing".into()) };
                 match self.handle.terminate(&job, TERMINATE).await {
                     Ok(0) => {
-                        let problem = format!("job {job} does not run here");
+                        let problem = format!("job {job} is not running on this tasktracker");
                         (StatusCode::OK, LtsAnswer::refused(Reason::RunNotFound.as_str(), problem))
                     }
-                    Ok(_) => (StatusCode::OK, LtsAnswer::success("told to stop")),
+                    Ok(_) => (StatusCode::OK, LtsAnswer::success("stop requested")),
                     Err(gone) => {
                         let code = Reason::ShuttingDown.as_str();
                         (StatusCode::SERVICE_UNAVAILABLE, LtsAnswer::refused(code, gone.to_string()))
                     }
                 }
             }
-            other => wrong(format!("there is no command {other:?} on a tasktracker")),
+            other => wrong(format!("unknown tasktracker command {other:?}")),
         }
     }
 }
@@ -302,19 +304,19 @@ async fn metrics(State(endpoint): State<Endpoint>) -> Result<Response, Response>
     Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response())
 }
 
-/// The gauges of a TaskTracker with their meanings; `docs/reference/metrics.md` shows them.
+/// The names and help texts of a TaskTracker's gauges, as listed in `docs/reference/metrics.md`.
 pub(crate) const GAUGES: [(&str, &str); 8] = [
-    ("raftsman_tasktracker_slots", "Executions that run at a time"),
-    ("raftsman_tasktracker_slots_free", "Executions that it would take now"),
-    ("raftsman_tasktracker_running", "Executions that run"),
+    ("raftsman_tasktracker_slots", "Maximum number of concurrent executions"),
+    ("raftsman_tasktracker_slots_free", "Additional executions that the TaskTracker would accept now"),
+    ("raftsman_tasktracker_running", "Running executions"),
     ("raftsman_tasktracker_results_owed", "Results that no leader has acknowledged"),
-    ("raftsman_tasktracker_attached", "1 while a leader has its session"),
-    ("raftsman_tasktracker_paused", "1 while the machine is too busy for more"),
-    ("raftsman_tasktracker_draining", "1 while it finishes and takes nothing new"),
-    ("raftsman_tasktracker_cut_off", "1 while it must not work"),
+    ("raftsman_tasktracker_attached", "1 while the TaskTracker has a session with a leader"),
+    ("raftsman_tasktracker_paused", "1 while the host is too busy to accept new executions"),
+    ("raftsman_tasktracker_draining", "1 while the TaskTracker finishes its executions and accepts no new ones"),
+    ("raftsman_tasktracker_cut_off", "1 while the TaskTracker has stopped work because it lost contact with the cluster"),
 ];
 
-/// Prometheus text. The names are pinned by a test.
+/// Renders the metrics in the Prometheus text format. A test pins their names.
 fn exposition(state: &TaskTrackerState, info: &ProcessInfo) -> String {
     let flag = |is: bool| f64::from(u8::from(is));
     // In the order of `GAUGES`.
@@ -338,10 +340,10 @@ fn exposition(state: &TaskTrackerState, info: &ProcessInfo) -> String {
     let mut text = String::new();
     for ((name, help), value) in GAUGES.into_iter().zip(values) {
         writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}")
-            .expect("a String takes everything");
+            .expect("writing to a String cannot fail");
     }
     for (name, kind, value) in process {
-        writeln!(text, "# TYPE {name} {kind}\n{name} {value}").expect("a String takes everything");
+        writeln!(text, "# TYPE {name} {kind}\n{name} {value}").expect("writing to a String cannot fail");
     }
     text
 }
@@ -362,7 +364,7 @@ mod tests {
     #[test]
     fn from_another_machine_jobs_are_stopped_by_who_shows_the_same_token() {
         let [here, mapped, elsewhere] =
-            ["127.0.0.1", "::ffff:127.0.0.1", "10.0.0.7"].map(|ip| Some(ip.parse().expect("it is one")));
+            ["127.0.0.1", "::ffff:127.0.0.1", "10.0.0.7"].map(|ip| Some(ip.parse().expect("the address is valid")));
         let token = Token::Is("rft_a_b".into());
         let shown = |text: &'static str| Some(text.as_bytes());
         for (from, shown, token, is_trusted_now) in [

@@ -1,8 +1,9 @@
-//! The environment that the shell runner gives to a job: the table of `facts`, and the job's params.
+//! Builds the environment of a shell job from the execution's metadata (`facts`) and the job's params.
 //!
-//! A param's variable has the letters and digits of its name in capitals and `_` for all else, so names may meet in one:
-//! the last in byte order has it. Those with other characters therefore have a second variable, in which each of these
-//! is its code point in hex; and all params stand with their names as they are in one JSON object.
+//! A param's variable name is its name in upper case, with `_` for every character that is not a letter or
+//! digit. If two names collide, the last in byte order wins. Params with such characters therefore get a
+//! second variable that encodes each of them as a hex code point. `RAFTSMAN_PARAMS` also holds all params
+//! under their original names as one JSON object.
 
 use std::fmt::Write as _;
 
@@ -10,10 +11,11 @@ use super::JobContext;
 use super::facts::{FACTS, params};
 
 const PREFIX: &str = "RAFTSMAN_PARAM_";
-/// Linux takes no variable of more than 128 KiB; params that need this much as JSON have only variables of their own.
+/// Linux limits a variable to 128 KiB. If the params' JSON exceeds this size, only the individual variables
+/// are set.
 const VARIABLE_BYTES_MAX: usize = 120_000;
 
-/// Names and values; of equal names the last counts.
+/// Returns the variables as name-value pairs. If a name occurs twice, the last value wins.
 pub(super) fn environment(context: &JobContext) -> Vec<(String, String)> {
     let mut variables = Vec::new();
     let json = params(context);
@@ -32,13 +34,14 @@ pub(super) fn environment(context: &JobContext) -> Vec<(String, String)> {
     variables
 }
 
-/// `order-id` is `RAFTSMAN_PARAM_ORDER_ID`.
+/// Returns the simple variable name: `order-id` becomes `RAFTSMAN_PARAM_ORDER_ID`.
 fn plain(name: &str) -> String {
     let letters = name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' });
     PREFIX.chars().chain(letters).collect()
 }
 
-/// `order-id` is `RAFTSMAN_PARAM_ORDER_2D_ID`. Never with `__`, which marks settings of a JobTracker.
+/// Returns the hex-escaped variable name: `order-id` becomes `RAFTSMAN_PARAM_ORDER_2D_ID`. Escaping never
+/// adds `__`, which marks JobTracker settings.
 fn exact(name: &str) -> String {
     let mut variable = PREFIX.to_owned();
     let mut after_hex = false;
@@ -49,7 +52,7 @@ fn exact(name: &str) -> String {
         }
         match is_plain {
             true => variable.push(c.to_ascii_uppercase()),
-            false => write!(variable, "{:X}", u32::from(c)).expect("a String takes everything"),
+            false => write!(variable, "{:X}", u32::from(c)).expect("writing to a String cannot fail"),
         }
         after_hex = !is_plain;
     }
@@ -80,7 +83,7 @@ mod tests {
         .map(|name| given[name].as_str())
         .into();
         assert_eq!(told, ["1", "2", "3", "4", "5"]);
-        // As released.
+        // The simple names are released and must not change.
         assert_eq!(
             (given["RAFTSMAN_PARAM_ORDER_ID"].as_str(), given["RAFTSMAN_PARAM___"].as_str()),
             ("2", "3")

@@ -1,18 +1,19 @@
-//! What is kept of something too long: its beginning, its end, and between them how much was cut.
+//! Truncates long output by keeping its beginning and end, with a marker between them that counts the omitted
+//! bytes.
 //!
-//! One rule for results, errors and lines of the job log, whoever runs the job: the reason of a failure stands at the end
-//! of what it said, its name at the beginning. Nothing is cut inside a character. Results of typed JobRunners are refused
-//! instead, since JSON with a hole is none.
+//! All runners use this rule for results, errors and job log lines, because the name of a failure is usually
+//! at the beginning of the output and its cause at the end. UTF-8 characters are never split. Oversized
+//! results of typed JobRunners are rejected instead, because truncated JSON is invalid.
 
-/// Room for the mark with the largest count.
+/// The length of the marker with the largest possible count.
 const MARK_BYTES_MAX: usize = "[... 18446744073709551615 bytes cut ...]".len();
 
-/// Takes any amount and keeps little more than `bytes_max`.
+/// Accepts any amount of input and uses memory proportional to `bytes_max`.
 #[derive(Debug)]
 pub(super) struct Excerpt {
     bytes_max: usize,
     beginning: Vec<u8>,
-    /// What came later; let go of at its front, in large pieces.
+    /// The most recent input. Old bytes are dropped from the front in large chunks.
     end: Vec<u8>,
     gone: usize,
 }
@@ -34,7 +35,8 @@ impl Excerpt {
         }
     }
 
-    /// All of it if it fits, else both ends with `[... 1234 bytes cut ...]` between them.
+    /// Returns the whole input if it fits, and otherwise both ends with `[... 1234 bytes cut ...]` between
+    /// them.
     pub(super) fn into_bytes(self) -> Vec<u8> {
         let Excerpt { bytes_max, beginning: mut text, end, gone } = self;
         let length = text.len() + gone + end.len();
@@ -53,17 +55,18 @@ impl Excerpt {
     }
 }
 
-/// The same of a text that is there already.
+/// Truncates a complete string in the same way as [`Excerpt`].
 pub(super) fn excerpt(text: String, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text;
     }
     let mut excerpt = Excerpt::of_at_most(bytes_max);
     excerpt.add(text.as_bytes());
-    String::from_utf8(excerpt.into_bytes()).expect("a text that is cut between characters is a text")
+    String::from_utf8(excerpt.into_bytes()).expect("the text is cut only at character boundaries")
 }
 
-/// How many bytes there are before a character that is not whole yet. Bytes that are no UTF-8 count as whole.
+/// Returns the length of `bytes` without a trailing incomplete UTF-8 character. Invalid bytes count as
+/// complete.
 pub(super) fn whole(bytes: &[u8]) -> usize {
     let last_four = bytes.len().saturating_sub(4);
     let Some(begins) = (last_four..bytes.len()).rev().find(|at| !continues(bytes[*at])) else {
@@ -78,7 +81,7 @@ pub(super) fn whole(bytes: &[u8]) -> usize {
     if begins + wants > bytes.len() { begins } else { bytes.len() }
 }
 
-/// How many bytes at the beginning belong to a character that began before them.
+/// Returns the number of UTF-8 continuation bytes at the start of `bytes`.
 fn broken(bytes: &[u8]) -> usize {
     bytes.iter().take(3).take_while(|byte| continues(**byte)).count()
 }

@@ -1,24 +1,24 @@
-//! What a job learns about its execution, whoever runs it: one table for the environment that the shell runner gives and
-//! the headers that the http runner sends. docs/guides/tasktracker.md shows the same table; a test holds them together.
+//! The metadata that a job receives about its execution, as environment variables (shell runner) or headers
+//! (HTTP runner). A test checks that docs/guides/tasktracker.md shows the same table.
 //!
-//! Names stay as they are once they are released; a value that a job has not got is left out. Params are beside the table,
-//! since their names are the submitter's.
+//! Released names never change. A field that has no value for a job is omitted. Params are not in the table,
+//! because the submitter chooses their names.
 
 use super::JobContext;
 use crate::domain::Timestamp;
 
-/// One thing that a job learns.
+/// One field of an execution's metadata.
 pub(super) struct Fact {
     pub(super) variable: &'static str,
     pub(super) header: &'static str,
-    /// For the page.
-    #[cfg_attr(not(test), expect(dead_code, reason = "only the test that compares the page reads it"))]
+    /// The description in the manual.
+    #[cfg_attr(not(test), expect(dead_code, reason = "only the test that checks the manual reads this field"))]
     meaning: &'static str,
     value: fn(&JobContext) -> Option<String>,
 }
 
 impl Fact {
-    /// As text of any characters; `None` if this job has not got it.
+    /// Returns the field's value, which may contain any characters, or `None` if the job has none.
     pub(super) fn of(&self, context: &JobContext) -> Option<String> {
         (self.value)(context)
     }
@@ -28,49 +28,49 @@ pub(super) const FACTS: &[Fact] = &[
     Fact {
         variable: "RAFTSMAN_JOB_ID",
         header: "x-raftsman-job-id",
-        meaning: "the job, such as `42.0`",
+        meaning: "The job id, such as `42.0`",
         value: |context| Some(context.job_id().into()),
     },
     Fact {
         variable: "RAFTSMAN_RUN_ID",
         header: "x-raftsman-run-id",
-        meaning: "the run, such as `42.0/3`; the same for each retry",
+        meaning: "The run id, such as `42.0/3`; the same for every retry",
         value: |context| Some(context.run_id().into()),
     },
     Fact {
         variable: "RAFTSMAN_EXECUTION_ID",
         header: "x-raftsman-execution-id",
-        meaning: "this attempt, such as `57.0`",
+        meaning: "The id of this execution, such as `57.0`",
         value: |context| Some(context.execution_id().to_string()),
     },
     Fact {
         variable: "RAFTSMAN_FENCING_TOKEN",
         header: "x-raftsman-fencing-token",
-        meaning: "this attempt as a number that only grows: see below",
+        meaning: "The execution id as a number that increases with every attempt",
         value: |context| Some(context.fencing_token().to_string()),
     },
     Fact {
         variable: "RAFTSMAN_TASK_ID",
         header: "x-raftsman-task-id",
-        meaning: "the submitter's name of the job",
+        meaning: "The submitter's name for the job",
         value: |context| Some(context.task_id().into()),
     },
     Fact {
         variable: "RAFTSMAN_NODE_GROUP",
         header: "x-raftsman-node-group",
-        meaning: "its node group",
+        meaning: "The job's node group",
         value: |context| Some(context.node_group().into()),
     },
     Fact {
         variable: "RAFTSMAN_KIND",
         header: "x-raftsman-kind",
-        meaning: "its kind",
+        meaning: "The job's kind",
         value: |context| Some(context.kind().into()),
     },
     Fact {
         variable: "RAFTSMAN_PLANNED_TIME",
         header: "x-raftsman-planned-time",
-        meaning: "when the run was due, such as `2031-04-05T06:07:08.009Z`; the same for each retry",
+        meaning: "The run's scheduled time, such as `2031-04-05T06:07:08.009Z`; the same for every retry",
         value: |context| {
             Some(context.planned_time()).filter(|at| *at > Timestamp::ZERO).map(|at| at.to_string())
         },
@@ -78,44 +78,45 @@ pub(super) const FACTS: &[Fact] = &[
     Fact {
         variable: "RAFTSMAN_ATTEMPT",
         header: "x-raftsman-attempt",
-        meaning: "1, or more for a run that comes again",
+        meaning: "The attempt number, starting at 1",
         value: |context| Some(context.attempt().to_string()),
     },
     Fact {
         variable: "RAFTSMAN_RETRIES",
         header: "x-raftsman-retries",
-        meaning: "how many earlier attempts asked for a retry",
+        meaning: "The number of retries that the run has used",
         value: |context| Some(context.retries().to_string()),
     },
     Fact {
         variable: "RAFTSMAN_RECLAIMS",
         header: "x-raftsman-reclaims",
-        meaning: "how many were lost with their TaskTracker, nobody knows how far they came",
+        meaning: "The number of earlier attempts that were lost with their TaskTracker; they may have \
+         partly run",
         value: |context| Some(context.reclaims().to_string()),
     },
     Fact {
         variable: "RAFTSMAN_TASKTRACKER",
         header: "x-raftsman-tasktracker",
-        meaning: "the identity of the TaskTracker",
+        meaning: "The identity of the TaskTracker",
         value: |context| Some(context.tasktracker().into()),
     },
     Fact {
         variable: "TRACEPARENT",
         header: "traceparent",
-        meaning: "the submitter's [trace context](https://www.w3.org/TR/trace-context/), if any",
+        meaning: "The submitter's [W3C trace context](https://www.w3.org/TR/trace-context/), if any",
         value: |context| context.trace().map(|trace| trace.traceparent).filter(|parent| !parent.is_empty()),
     },
     Fact {
         variable: "TRACESTATE",
         header: "tracestate",
-        meaning: "its second part",
+        meaning: "The vendor-specific part of the trace context, if any",
         value: |context| context.trace().map(|trace| trace.tracestate).filter(|state| !state.is_empty()),
     },
 ];
 
-/// All params with their names as they are, as one JSON object.
+/// Returns all params under their original names as one JSON object.
 pub(super) fn params(context: &JobContext) -> String {
-    serde_json::to_string(context.params()).expect("a map of texts can be written as JSON")
+    serde_json::to_string(context.params()).expect("a map of strings serializes to JSON")
 }
 
 #[cfg(test)]
@@ -130,7 +131,7 @@ mod tests {
         let row = |fact: &Fact| format!("| `{}` | `{}` | {} |\n", fact.variable, fact.header, fact.meaning);
         let table: String = FACTS.iter().map(row).collect();
         let page = include_str!("../../docs/guides/tasktracker.md");
-        assert!(page.contains(&table), "docs/guides/tasktracker.md has another table than this:\n{table}");
+        assert!(page.contains(&table), "docs/guides/tasktracker.md must contain this table:\n{table}");
     }
 
     #[test]

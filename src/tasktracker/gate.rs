@@ -1,8 +1,9 @@
-//! LTS's machine resource check: above a threshold the TaskTracker takes nothing new, and what runs goes on.
+//! Pauses a TaskTracker while its host is overloaded (LTS's machine resource check). Running jobs continue,
+//! but no new ones are accepted.
 //!
-//! Pure: what the machine does comes in, a change comes out. A threshold counts when it was passed twice in a row, so that a
-//! short peak pauses nothing; work is taken again when everything is a tenth below its threshold, so that a machine at its
-//! threshold does not flutter.
+//! The logic is pure: host samples go in and state changes come out. A threshold must be exceeded in two
+//! consecutive samples, so a short spike does not pause the TaskTracker. It resumes when all values are 10%
+//! below their thresholds; this hysteresis prevents flapping.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,21 +11,23 @@ use std::time::Duration;
 use crate::domain::FieldError;
 use crate::process::MachineInfo;
 
-/// How often the machine is looked at.
+/// The interval between samples of the host.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);
-/// Looks in a row above a threshold that pause.
+/// The number of consecutive samples above a threshold that pauses the TaskTracker.
 const LOOKS_ABOVE: u32 = 2;
-/// The part of a threshold that everything must be under before work is taken again.
+/// The fraction of its threshold that every value must fall to before the TaskTracker resumes.
 const REOPEN_AT: f64 = 0.9;
 
-/// How busy the machine may be before a TaskTracker takes nothing new; `None` does not care.
+/// The host load above which a TaskTracker accepts no new jobs. `None`, the default, disables a threshold.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Thresholds {
-    /// LTS's `lb.cpuUsedRate.max`: percent of all processors, 1 to 100.
+    /// CPU usage across all cores in percent, from 1 to 100 (LTS: `lb.cpuUsedRate.max`).
     pub cpu_percent: Option<f64>,
-    /// LTS's `lb.memoryUsedRate.max`: percent of the machine's memory that is not available, 1 to 100.
+    /// The share of the host's memory that is not available, in percent from 1 to 100 (LTS:
+    /// `lb.memoryUsedRate.max`).
     pub memory_percent: Option<f64>,
-    /// The load average of the last minute for each processor: 1.5 is one and a half runnable tasks for each.
+    /// The one-minute load average per CPU, from 0.01 to 1000. For example, 1.5 means 1.5 runnable tasks per
+    /// CPU.
     pub load_per_cpu: Option<f64>,
 }
 
@@ -34,29 +37,29 @@ impl Thresholds {
     }
 
     /// # Errors
-    /// The first threshold that nothing could meet or that nothing could pass.
+    /// Returns the first threshold that is out of range.
     pub(super) fn check(&self) -> Result<(), FieldError> {
         let percents = [("cpu_percent", self.cpu_percent), ("memory_percent", self.memory_percent)];
         for (field, percent) in percents {
             if let Some(percent) = percent.filter(|percent| !(1.0..=100.0).contains(percent)) {
-                return Err(FieldError::new(field, format!("is {percent}; 1 to 100")));
+                return Err(FieldError::new(field, format!("is {percent}; must be between 1 and 100")));
             }
         }
         match self.load_per_cpu {
             Some(load) if !(0.01..=1000.0).contains(&load) => {
-                Err(FieldError::new("load_per_cpu", format!("is {load}; 0.01 to 1000")))
+                Err(FieldError::new("load_per_cpu", format!("is {load}; must be between 0.01 and 1000")))
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    /// Each threshold that is set, with what the machine has, in its unit.
+    /// Returns each configured threshold with the host's current value in the same unit.
     fn measures(&self, machine: &MachineInfo) -> impl Iterator<Item = Measure> {
         let processors = f64::from(machine.processors.max(1));
         [
             ("CPU", "%", machine.cpu_busy * 100.0, self.cpu_percent),
             ("memory", "%", machine.memory_used() * 100.0, self.memory_percent),
-            ("load for each processor", "", machine.load[0] / processors, self.load_per_cpu),
+            ("load per CPU", "", machine.load[0] / processors, self.load_per_cpu),
         ]
         .into_iter()
         .filter_map(|(name, unit, is, max)| Some(Measure { name, unit, is, max: max? }))
@@ -77,7 +80,7 @@ impl fmt::Display for Measure {
     }
 }
 
-/// Whether the gate is open, and for how long it was not.
+/// Tracks whether the TaskTracker is paused and how many consecutive samples exceeded a threshold.
 #[derive(Debug)]
 pub(super) struct Gate {
     thresholds: Thresholds,
@@ -85,10 +88,10 @@ pub(super) struct Gate {
     closed: bool,
 }
 
-/// What a look changed.
+/// The state change that a sample caused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Change {
-    /// Nothing new is to be taken, for this reason.
+    /// Stop accepting new jobs, for this reason.
     Close(String),
     Open,
 }
@@ -174,17 +177,17 @@ mod tests {
         let busy = machine(0.89, GIB, 1.0);
         let calm = machine(0.5, GIB, 1.0);
         let told = changes(thresholds, &[loaded, loaded, busy, calm]);
-        assert_eq!(told[1], close("load for each processor is 2.2, over 2"));
+        assert_eq!(told[1], close("load per CPU is 2.2, over 2"));
         assert_eq!(told[2..], [None, Some(Change::Open)]);
     }
 
     #[test]
     fn a_threshold_that_cannot_be_right_is_named() {
-        let wrong = |thresholds: Thresholds| thresholds.check().expect_err("it is wrong").to_string();
+        let wrong = |thresholds: Thresholds| thresholds.check().expect_err("the threshold is invalid").to_string();
         let fraction = Thresholds { memory_percent: Some(0.9), ..Thresholds::default() };
-        assert_eq!(wrong(fraction), "memory_percent: is 0.9; 1 to 100");
+        assert_eq!(wrong(fraction), "memory_percent: is 0.9; must be between 1 and 100");
         let nan = Thresholds { load_per_cpu: Some(f64::NAN), ..Thresholds::default() };
-        assert_eq!(wrong(nan), "load_per_cpu: is NaN; 0.01 to 1000");
+        assert_eq!(wrong(nan), "load_per_cpu: is NaN; must be between 0.01 and 1000");
         assert!(Thresholds::default().check().is_ok() && Thresholds::default().are_none());
     }
 }

@@ -1,4 +1,5 @@
-//! What others may ask of a TaskTracker while it runs. The loop answers; nothing is shared with it.
+//! [`TaskTrackerHandle`], which controls a running TaskTracker by sending messages to its main loop. No state
+//! is shared with the loop.
 
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
@@ -6,10 +7,10 @@ use tokio::sync::{mpsc, oneshot};
 use super::CONCURRENCY_MAX;
 use crate::domain::FieldError;
 
-/// Orders that wait for the loop; whoever gives more waits as well.
+/// The capacity of the main loop's request queue. Senders wait when it is full.
 pub(super) const ORDERS_MAX: usize = 64;
 
-/// An order on its way to the loop.
+/// A request from a handle to the main loop.
 #[derive(Debug)]
 pub(super) enum Order {
     Slots(u32),
@@ -17,45 +18,49 @@ pub(super) enum Order {
     Look(oneshot::Sender<TaskTrackerState>),
 }
 
-/// Steers a TaskTracker while it runs: [`TaskTrackerBuilder::handle`](super::TaskTrackerBuilder::handle). Cloning is cheap.
+/// Controls a running TaskTracker. Create one with
+/// [`TaskTrackerBuilder::handle`](super::TaskTrackerBuilder::handle). Cloning is cheap.
 #[derive(Clone, Debug)]
 pub struct TaskTrackerHandle(pub(super) mpsc::Sender<Order>);
 
-/// Why an order was not taken.
+/// The reason why a call on a [`TaskTrackerHandle`] failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HandleError {
+    /// An argument is invalid.
     #[error("{0}")]
     Wrong(#[from] FieldError),
-    /// It has ended.
-    #[error("the tasktracker does not run any more")]
+    /// The TaskTracker has stopped.
+    #[error("the tasktracker has stopped")]
     Gone,
 }
 
-/// A TaskTracker as it sees itself.
+/// A snapshot of a TaskTracker's local state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct TaskTrackerState {
     pub identity: String,
     pub node_group: String,
-    /// Whether a leader has its session now.
+    /// Whether the TaskTracker currently has a session with a leader.
     pub attached: bool,
-    /// How many executions it runs at a time.
+    /// The concurrency: the maximum number of executions that run at once.
     pub slots: u32,
-    /// How many it would take now.
+    /// The number of additional executions that the TaskTracker would accept now.
     pub free_slots: u32,
-    /// Why it takes nothing new, if the machine is too busy.
+    /// The exceeded threshold if the TaskTracker is paused because its host is too busy, and otherwise
+    /// `None`.
     pub paused: Option<String>,
-    /// It is cut off from the cluster for so long that it must not work.
+    /// Whether the TaskTracker has been out of contact with the cluster for so long that it must stop
+    /// working.
     pub cut_off: bool,
     pub draining: bool,
-    /// Results that no leader has acknowledged yet.
+    /// The number of results that no leader has acknowledged yet.
     pub results_owed: usize,
     pub running: Vec<RunningJob>,
 }
 
-/// One execution.
+/// An execution that is running on this TaskTracker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct RunningJob {
-    /// Such as `42.0`: its fencing token as text.
+    /// The execution id, such as `42.0`, which is the text form of the fencing token.
     pub execution_id: String,
     pub job_id: String,
     pub run_id: String,
@@ -63,28 +68,28 @@ pub struct RunningJob {
     pub kind: String,
     pub attempt: u32,
     pub running_ms: u64,
-    /// Why it was told to stop, if it was.
+    /// The reason why the execution was asked to stop, or `None` if it was not.
     pub stopping: Option<String>,
 }
 
 impl TaskTrackerHandle {
-    /// Runs so many executions at a time from now on: 1 to 4,096. What runs is not interrupted: a smaller number takes
-    /// effect as executions end. A number that an operator gave the cluster goes before it.
+    /// Sets the concurrency, from 1 to 4,096. Running executions are not interrupted, so a lower value takes
+    /// effect as they end. A concurrency that an operator set through the cluster takes precedence.
     ///
     /// # Errors
-    /// If the number is out of bounds, or the TaskTracker has ended.
+    /// Fails if the value is out of range or the TaskTracker has stopped.
     pub async fn set_slots(&self, slots: u32) -> Result<(), HandleError> {
         if !(1..=CONCURRENCY_MAX).contains(&slots) {
-            return Err(FieldError::new("slots", format!("is {slots}; 1 to {CONCURRENCY_MAX}")).into());
+            return Err(FieldError::new("slots", format!("is {slots}; must be between 1 and {CONCURRENCY_MAX}")).into());
         }
         self.0.send(Order::Slots(slots)).await.map_err(|_| HandleError::Gone)
     }
 
-    /// Tells the executions of a job to stop, named by the execution, the run or the job; tells how many there were. The
-    /// retry policy then decides, as after `raftsman job terminate`.
+    /// Asks the executions that match an execution id, run id or job id to stop, and returns how many
+    /// matched. The retry policy then applies, as after `raftsman job terminate`.
     ///
     /// # Errors
-    /// If the TaskTracker has ended.
+    /// Fails if the TaskTracker has stopped.
     pub async fn terminate(
         &self,
         which: impl Into<String>,
@@ -96,10 +101,10 @@ impl TaskTrackerHandle {
         told.await.map_err(|_| HandleError::Gone)
     }
 
-    /// The TaskTracker as it is now.
+    /// Returns the TaskTracker's current state.
     ///
     /// # Errors
-    /// If it has ended.
+    /// Fails if the TaskTracker has stopped.
     pub async fn state(&self) -> Result<TaskTrackerState, HandleError> {
         let (answer, told) = oneshot::channel();
         self.0.send(Order::Look(answer)).await.map_err(|_| HandleError::Gone)?;

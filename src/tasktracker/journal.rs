@@ -1,8 +1,8 @@
-//! What user code says while it runs: biz log lines and progress, gathered until the session fetches them.
+//! Buffers the business log lines and progress of running executions until the session sends them.
 //!
-//! Lines of one execution are numbered from 1 and bounded in bytes. Of those beyond, the last ones are held back until it
-//! ends, when they are told behind a line that says how much was dropped before them: what went wrong stands there. Logging
-//! never waits and never fails.
+//! The lines of one execution are numbered from 1 and limited in total size. Beyond the limit, only the most
+//! recent lines are kept, because they usually explain a failure. They are sent when the execution ends,
+//! after a line that counts the dropped bytes. Logging never blocks and never fails.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
@@ -16,16 +16,17 @@ use super::excerpt::excerpt;
 use crate::domain::{BizLogLevel, BizLogLine, Clock, ExecutionId};
 use crate::wire::{line_to_wire, pb};
 
-/// What one execution may write unless the session says otherwise.
+/// The log size limit per execution, unless the session sets another.
 pub(super) const LINES_BYTES_DEFAULT: u64 = 64 << 10;
-/// The longest line; a longer one is cut.
+/// The maximum length of a line. Longer lines are truncated.
 const LINE_BYTES_MAX: usize = 8 << 10;
-/// The part of the limit that is for the last lines: a quarter.
+/// One quarter of the limit is reserved for the most recent lines.
 const LAST_PART: u64 = 4;
-/// What a line costs beside its text.
+/// The bytes that each line counts towards the limit in addition to its text.
 const LINE_OVERHEAD: u64 = 16;
 
-/// Writes lines into the job log of one execution; those below the TaskTracker's level are not written.
+/// Writes lines to the job log of one execution. Lines below the TaskTracker's business log level are
+/// discarded.
 #[derive(Clone, Debug)]
 pub struct BizLogger {
     execution: ExecutionId,
@@ -60,11 +61,11 @@ impl BizLogger {
     }
 }
 
-/// Gathers what all executions say.
+/// Buffers the log lines and progress of all executions.
 #[derive(Debug)]
 pub(super) struct Journal {
     clock: Arc<dyn Clock>,
-    /// Lines below it are not kept.
+    /// Lines below this level are discarded.
     level: BizLogLevel,
     bytes_max: AtomicU64,
     pages: Mutex<Pages>,
@@ -74,7 +75,7 @@ pub(super) struct Journal {
 #[derive(Debug, Default)]
 struct Pages {
     of: BTreeMap<ExecutionId, Page>,
-    /// Those with something to fetch, so that a fetch does not look at all.
+    /// The executions with pending updates, so that a fetch need not scan all of them.
     written: BTreeSet<ExecutionId>,
 }
 
@@ -82,16 +83,16 @@ struct Pages {
 struct Page {
     lines: Vec<pb::BizLogLine>,
     progress: Option<(u64, u64)>,
-    /// Of the last line.
+    /// The number of the last line.
     number: u64,
     bytes: u64,
-    /// Lines beyond the limit, without numbers yet; older ones make room for newer ones.
+    /// The most recent lines beyond the limit, which are not numbered yet. Newer lines evict older ones.
     last: VecDeque<pb::BizLogLine>,
     last_bytes: u64,
     dropped: u64,
 }
 
-/// What was said since the last fetch.
+/// The log lines and progress reported since the last fetch.
 #[derive(Debug, Default)]
 pub(super) struct Said {
     pub(super) lines: Vec<(ExecutionId, Vec<pb::BizLogLine>)>,
@@ -109,12 +110,13 @@ impl Journal {
         self.bytes_max.store(bytes, Ordering::Relaxed);
     }
 
-    /// Opens the page of an execution: what is written without one is not kept.
+    /// Creates the buffer of an execution. Lines of an execution without a buffer are discarded.
     pub(super) fn open(&self, execution: ExecutionId) {
         self.pages.lock().of.insert(execution, Page::default());
     }
 
-    /// Closes the page; its last lines are returned, with one more if some were dropped.
+    /// Removes the buffer and returns its remaining lines, with an extra line that counts the dropped bytes
+    /// if there are any.
     pub(super) fn close(&self, execution: ExecutionId) -> Vec<pb::BizLogLine> {
         let Some(mut page) = self.pages.lock().of.remove(&execution) else { return Vec::new() };
         if page.dropped > 0 {
@@ -129,7 +131,7 @@ impl Journal {
         page.lines
     }
 
-    /// Waits until something was said.
+    /// Waits until an execution logs a line or reports progress.
     pub(super) async fn written(&self) {
         self.written.notified().await;
     }
@@ -204,7 +206,7 @@ mod tests {
     #[test]
     fn of_too_many_lines_the_first_and_the_last_are_kept_and_the_rest_is_counted() {
         let journal = Arc::new(Journal::new(Arc::new(SystemClock), BizLogLevel::Debug));
-        // 75 for the first lines, 25 for the last.
+        // This leaves 75 bytes for the first lines and 25 for the last.
         journal.set_bytes_max(100);
         let execution = ExecutionId::from_u64(7);
         journal.open(execution);
@@ -214,7 +216,7 @@ mod tests {
         assert_eq!(texts(&journal.fetch().lines[0].1), [(1, "one"), (2, "two")]);
         logger.info("three is longer than that");
         logger.info("four");
-        assert!(journal.fetch().lines.is_empty(), "it could be the last");
+        assert!(journal.fetch().lines.is_empty(), "lines beyond the limit are held until the end");
         logger.info("five");
         let told = journal.close(execution);
         assert_eq!(texts(&told), [(3, "29 bytes dropped"), (4, "five")]);
@@ -240,7 +242,7 @@ mod tests {
         journal.open(five);
         journal.open(six);
         let [of_five, of_six] = [five, six].map(|execution| BizLogger::new(execution, Arc::clone(&journal)));
-        // The other one began last.
+        // Execution six was opened last, but that must not redirect five's lines.
         of_six.info("six begins");
         of_five.info("five goes on");
         of_six.info("six goes on");

@@ -1,6 +1,8 @@
-//! What a TaskTracker's FailStore holds: results under their execution, and, beside each, the lines of that execution
-//! that the cluster has not acknowledged, under the same number with the highest bit. An execution without a result has no
-//! lines here: a process that dies loses it, and the cluster takes no more lines of it.
+//! The records in a TaskTracker's FailStore.
+//!
+//! A result is stored under its execution id. The execution's unacknowledged log lines are stored under the
+//! same id with the highest bit set. Lines are stored only together with a result: if the process dies
+//! earlier, the execution is lost and the cluster accepts no more of its lines.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -8,10 +10,10 @@ use prost::Message as _;
 use crate::link::FailStore;
 use crate::wire::pb;
 
-/// Set in the number of lines; an execution is a place in the log and never gets so far.
+/// The flag in the key of a log lines record. Execution ids are log positions and never reach this bit.
 const LINES: u64 = 1 << 63;
 
-/// What an earlier process left behind.
+/// The unacknowledged results and log lines that an earlier process left in the FailStore.
 #[derive(Debug, Default)]
 pub(super) struct Left {
     pub(super) owed: Vec<pb::ExecutionResult>,
@@ -42,7 +44,7 @@ pub(super) fn lines(lines: &pb::ExecutionLines) -> (u64, Bytes) {
     (LINES | lines.execution, lines.encode_to_vec().into())
 }
 
-/// The numbers of all that is kept of an execution.
+/// Returns the keys of all records of an execution.
 pub(super) fn numbers(execution: u64) -> [u64; 2] {
     [execution, LINES | execution]
 }
@@ -60,7 +62,7 @@ mod tests {
             pb::ExecutionLines { execution, lines: vec![line] }
         };
         store.put(vec![result(&of(5)), result(&of(7)), lines(&said(7, "seven"))]).unwrap();
-        // The result of 6 is gone, by a process that died in between.
+        // Execution 6 has lines but no result, as if the process died between the two deletions.
         store.put(vec![lines(&said(6, "six"))]).unwrap();
         let left = Left::behind(&store);
         assert_eq!((left.owed, left.lines), (vec![of(5), of(7)], vec![said(7, "seven")]));

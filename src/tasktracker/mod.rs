@@ -1,5 +1,5 @@
-//! The TaskTracker of the SDK: it holds one session with the cluster, takes what it has free slots for, runs it and
-//! reports what became of it.
+//! The Rust SDK's TaskTracker. It keeps one session with the cluster, receives jobs while it has free slots,
+//! runs them and reports their outcomes.
 //!
 //! ```no_run
 //! # #[derive(serde::Serialize, serde::Deserialize)] struct ShipOrder { order_id: u64 }
@@ -15,8 +15,11 @@
 //! # }
 //! ```
 //!
-//! Inside: `session` decides (pure), `run` is the loop, `pool` runs user code, `stream` is the wire, `journal` gathers
-//! what user code says. Execution is at least once: what user code does outside is its own to fence.
+//! Execution is at least once, so user code must make its side effects idempotent or guard them with the
+//! fencing token.
+//!
+//! Internally, `session` makes the decisions without I/O, `run` is the main loop, `pool` runs user code,
+//! `stream` carries the gRPC messages, and `journal` buffers log lines and progress.
 
 mod context;
 mod endpoint;
@@ -78,37 +81,37 @@ use pool::{RunnerPool, Runners};
 use runner::Typed;
 use session::Me;
 
-/// How long a draining TaskTracker lets its executions run: just under the 30 s that Kubernetes gives.
+/// The default drain timeout, just under Kubernetes' default grace period of 30 seconds.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(25);
-/// Executions at a time, unless told.
+/// The default number of concurrent executions.
 const CONCURRENCY_DEFAULT: u32 = 16;
-/// The most executions at a time: what the cluster takes as a TaskTracker's capacity.
+/// The maximum concurrency that the cluster accepts from a TaskTracker.
 pub const CONCURRENCY_MAX: u32 = CAPACITY_MAX;
-/// What the FailStore holds at most.
+/// The maximum size of the FailStore.
 const FAILSTORE_BYTES_MAX: usize = 256 << 20;
 
-/// Why a TaskTracker could not start or had to end.
+/// The reason why a TaskTracker could not start or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum TaskTrackerError {
-    /// What the builder was told is wrong.
+    /// A builder option is invalid.
     #[error("{0}")]
     Config(#[from] FieldError),
     #[error("cannot use the failstore: {0}")]
     FailStore(#[from] FailStoreError),
-    /// The HTTP endpoint's port is taken, or is not this host's.
+    /// The HTTP endpoint's port is in use, or its address does not belong to this host.
     #[error("cannot serve http at {address}: {error}")]
     Http { address: std::net::SocketAddr, error: std::io::Error },
-    /// The cluster does not want it, for a reason that waiting does not change.
-    #[error("refused by the cluster: {message}")]
+    /// The cluster rejected this TaskTracker permanently, so retrying would not help.
+    #[error("rejected by the cluster: {message}")]
     Refused { reason: Option<Reason>, message: String },
 }
 
-/// Where a TaskTracker begins: [`TaskTracker::builder`].
+/// A worker that runs the jobs of one node group. Create one with [`TaskTracker::builder`].
 #[derive(Debug)]
 pub struct TaskTracker;
 
 impl TaskTracker {
-    /// A TaskTracker that runs the jobs of `node_group`.
+    /// Returns a builder for a TaskTracker that runs the jobs of `node_group`.
     pub fn builder(node_group: impl Into<String>) -> TaskTrackerBuilder {
         let (orders_sender, orders) = mpsc::channel(handle::ORDERS_MAX);
         TaskTrackerBuilder {
@@ -136,7 +139,7 @@ impl TaskTracker {
 type AvailableHook = Box<dyn Fn(&Leader) + Send + Sync>;
 type UnavailableHook = Box<dyn Fn() + Send + Sync>;
 
-/// What is called when a leader comes or goes.
+/// Callbacks for when a leader becomes available or unavailable.
 #[derive(Default)]
 struct Hooks {
     available: Option<AvailableHook>,
@@ -165,7 +168,7 @@ impl Hooks {
     }
 }
 
-/// Says how a TaskTracker is to be, then runs it.
+/// Configures and runs a TaskTracker.
 #[must_use = "nothing runs before run_until"]
 pub struct TaskTrackerBuilder {
     node_group: String,
@@ -179,7 +182,7 @@ pub struct TaskTrackerBuilder {
     hooks: Hooks,
     thresholds: Thresholds,
     biz_log_level: BizLogLevel,
-    /// What stands for the machine, in tests.
+    /// Replaces the source of host samples in tests.
     machine: Option<run::MachineLook>,
     http: Option<String>,
     http_tls: Option<(Mode, Files)>,
@@ -199,50 +202,52 @@ impl fmt::Debug for TaskTrackerBuilder {
 }
 
 impl TaskTrackerBuilder {
-    /// `host:port` of some JobTrackers, with commas between; else RAFTSMAN_ADDR, else `127.0.0.1:5870`.
+    /// Sets the JobTrackers to connect to, as a comma-separated list of `host:port`. The default is
+    /// `RAFTSMAN_ADDR`, or `127.0.0.1:5870` if that is not set.
     pub fn addresses(mut self, list: impl Into<String>) -> TaskTrackerBuilder {
         self.addresses = Some(list.into());
         self
     }
 
-    /// How to speak to them: TLS, and whom to trust.
+    /// Sets the TLS settings and credentials for connections to the JobTrackers.
     pub fn access(mut self, access: Access) -> TaskTrackerBuilder {
         self.access = access;
         self
     }
 
-    /// The stable name, 1 to 64 printable characters. Else the one that the data directory keeps, else one that is
-    /// made of the host's name and chance.
+    /// Sets the TaskTracker's stable name, of 1 to 64 printable characters. The default is the identity
+    /// stored in the data directory, or otherwise the host name with a random suffix.
     pub fn identity(mut self, identity: impl Into<String>) -> TaskTrackerBuilder {
         self.identity = Some(identity.into());
         self
     }
 
-    /// Where the FailStore is. Without one, results that are not acknowledged are lost with the process, and their
-    /// executions are reclaimed and run again.
+    /// Sets the directory of the FailStore. By default there is none: unacknowledged results are lost when
+    /// the process ends, and their executions are reclaimed and run again.
     pub fn data_dir(mut self, directory: impl Into<PathBuf>) -> TaskTrackerBuilder {
         self.data_dir = Some(directory.into());
         self
     }
 
-    /// How many executions run at a time: 1 to 4,096.
+    /// Sets the maximum number of executions that run at once, from 1 to 4,096. The default is 16.
     pub fn concurrency(mut self, executions: u32) -> TaskTrackerBuilder {
         self.concurrency = executions;
         self
     }
 
-    /// Runs payloads of type `P`. Types are inferred for runners and for async functions.
+    /// Registers the runner for payloads of type `P`. The runner can be a [`JobRunner`] or an async function,
+    /// and the types are inferred.
     ///
     /// # Panics
-    /// If the kind of `P` is registered already or is not 1 to 64 printable characters.
+    /// Panics if the kind of `P` is already registered or is not 1 to 64 printable characters.
     pub fn register<P: Payload, R: JobRunner<P>>(self, runner: R) -> TaskTrackerBuilder {
         self.register_raw(P::KIND, Typed::<P, R>::new(runner))
     }
 
-    /// Runs payloads of one kind as bytes.
+    /// Registers a runner that receives the payloads of one kind as bytes.
     ///
     /// # Panics
-    /// If the kind is registered already or is not 1 to 64 printable characters.
+    /// Panics if the kind is already registered or is not 1 to 64 printable characters.
     pub fn register_raw(mut self, kind: impl Into<String>, runner: impl RawRunner) -> TaskTrackerBuilder {
         let kind = kind.into();
         if let Err(wrong) = Kind::new(&kind) {
@@ -253,40 +258,45 @@ impl TaskTrackerBuilder {
         self
     }
 
-    /// Runs payloads of all kinds that have no runner of their own.
+    /// Registers the fallback runner for all kinds that have no runner of their own.
     pub fn register_any(mut self, runner: impl RawRunner) -> TaskTrackerBuilder {
         self.runners.any = Some(Arc::new(runner));
         self
     }
 
-    /// How long executions may run on after the shutdown; then they are interrupted and given back.
+    /// Sets how long running executions may continue after shutdown begins. They are then interrupted and
+    /// returned to the cluster. The default is 25 seconds.
     pub fn drain_timeout(mut self, timeout: Duration) -> TaskTrackerBuilder {
         self.drain_timeout = timeout;
         self
     }
 
-    /// What user code says below this level does not go into the job log; INFO unless told.
+    /// Sets the minimum level of the business log lines that reach the job log. The default is
+    /// [`BizLogLevel::Info`].
     pub fn biz_log_level(mut self, level: BizLogLevel) -> TaskTrackerBuilder {
         self.biz_log_level = level;
         self
     }
 
-    /// Takes nothing new while the machine is busier than this: LTS's machine resource check. What runs goes on.
+    /// Stops accepting new jobs while the host exceeds these thresholds (LTS's machine resource check).
+    /// Running jobs continue. By default there are no thresholds.
     pub fn thresholds(mut self, thresholds: Thresholds) -> TaskTrackerBuilder {
         self.thresholds = thresholds;
         self
     }
 
-    /// Serves `/status`, `/info`, `/jobs`, `/metrics` and LTS's commands at `PORT`, which is on loopback, or at
-    /// `ADDRESS:PORT`. Whoever reaches it may terminate jobs; from other machines he shows this TaskTracker's token, if it
-    /// has one. docs/reference/lts-http-commands.md has all of it.
+    /// Enables the HTTP endpoint at `PORT` (on loopback) or `ADDRESS:PORT`. It is disabled by default.
+    ///
+    /// The endpoint serves `/status`, `/info`, `/jobs`, `/metrics` and LTS's commands. Any local caller may
+    /// terminate jobs; remote callers must present this TaskTracker's token, if it has one. See
+    /// docs/reference/lts-http-commands.md.
     pub fn http(mut self, address: impl Into<String>) -> TaskTrackerBuilder {
         self.http = Some(address.into());
         self
     }
 
-    /// What [`http`](TaskTrackerBuilder::http) serves speaks TLS with this certificate and its key, in PEM; with
-    /// [`Mode::Allow`] plain text too. The files are read again when they change.
+    /// Enables TLS on the [`http`](TaskTrackerBuilder::http) endpoint with this PEM certificate and key.
+    /// [`Mode::Allow`] also accepts plain text. The files are reloaded when they change.
     pub fn http_tls(
         mut self,
         mode: Mode,
@@ -298,35 +308,39 @@ impl TaskTrackerBuilder {
         self
     }
 
-    /// A name by which browsers may reach what [`http`](TaskTrackerBuilder::http) serves, such as that of a proxy, beside
-    /// addresses, `localhost`, the identity and the machine's name. Programs may use any name.
+    /// Adds a host name, such as a proxy's, by which browsers may reach the
+    /// [`http`](TaskTrackerBuilder::http) endpoint. IP addresses, `localhost`, the identity and the host's
+    /// own name are always allowed. Clients other than browsers may use any name.
     pub fn http_host(mut self, name: impl Into<String>) -> TaskTrackerBuilder {
         self.http_hosts.push(name.into());
         self
     }
 
-    /// Steers it while it runs.
+    /// Returns a handle that controls the TaskTracker while it runs.
     pub fn handle(&self) -> TaskTrackerHandle {
         self.handle.clone()
     }
 
-    /// Called when a leader was found, and when another one leads. It must not block.
+    /// Sets a callback that is called when a leader is found and whenever the leader changes. It must not
+    /// block.
     pub fn on_available(mut self, hook: impl Fn(&Leader) + Send + Sync + 'static) -> TaskTrackerBuilder {
         self.hooks.available = Some(Box::new(hook));
         self
     }
 
-    /// Called when no leader is known any more. It must not block.
+    /// Sets a callback that is called when no leader is known any more. It must not block.
     pub fn on_unavailable(mut self, hook: impl Fn() + Send + Sync + 'static) -> TaskTrackerBuilder {
         self.hooks.unavailable = Some(Box::new(hook));
         self
     }
 
-    /// Runs until `shutdown` is ready, then takes nothing new, finishes, reports and leaves.
+    /// Runs the TaskTracker until `shutdown` completes. It then stops accepting jobs, drains its running
+    /// executions, reports their results and disconnects.
     ///
     /// # Errors
-    /// If the configuration is wrong, the FailStore cannot be used, or the cluster refuses this TaskTracker for good.
-    /// A cluster that cannot be reached is no error: it is waited for.
+    /// Fails if the configuration is invalid, the FailStore cannot be used, or the cluster rejects this
+    /// TaskTracker permanently. An unreachable cluster is not an error: the TaskTracker keeps trying to
+    /// connect.
     pub async fn run_until(mut self, shutdown: impl Future<Output = ()>) -> Result<(), TaskTrackerError> {
         let http = self.http.take().map(|address| endpoint::address(&address)).transpose()?;
         let port = self.http_tls.take().map(|(mode, files)| Port::of_http_1(mode, &files, Arc::default()));
@@ -351,7 +365,8 @@ impl TaskTrackerBuilder {
             tokio::spawn(endpoint::serve(listening, handle, probe, called, over));
         }
         let told = CancellationToken::new();
-        // Whoever awaits this may do so on a thread that would have to be woken for each message.
+        // Spawn the loop, because the caller may be on a thread (such as that of `block_on`) that would have
+        // to be woken for each message.
         let running = tokio::spawn(run::run(parts, told.clone().cancelled_owned()));
         let mut running = AbortOnDropHandle::new(running);
         let ended = tokio::select! {
@@ -367,7 +382,7 @@ impl TaskTrackerBuilder {
     fn build(self) -> Result<run::Parts, TaskTrackerError> {
         let node_group = NodeGroup::new(&self.node_group)?;
         if !(1..=CONCURRENCY_MAX).contains(&self.concurrency) {
-            let problem = format!("is {}; 1 to {CONCURRENCY_MAX}", self.concurrency);
+            let problem = format!("is {}; must be between 1 and {CONCURRENCY_MAX}", self.concurrency);
             return Err(FieldError::new("concurrency", problem).into());
         }
         if self.runners.by_kind.is_empty() && self.runners.any.is_none() {
@@ -451,13 +466,13 @@ fn chosen_identity(
     }
 }
 
-/// Ready at the first SIGTERM or Ctrl-C.
+/// Completes at the first SIGTERM or Ctrl-C. Pass it to [`TaskTrackerBuilder::run_until`].
 ///
 /// # Panics
-/// If the signals cannot be listened to, which the system only refuses when it is out of memory.
+/// Panics if the signal handler cannot be installed, which happens only when the system is out of memory.
 pub async fn shutdown_signal() {
     use tokio::signal::unix::{SignalKind, signal};
-    let mut terminate = signal(SignalKind::terminate()).expect("SIGTERM can be listened to");
+    let mut terminate = signal(SignalKind::terminate()).expect("the SIGTERM handler can be installed");
     tokio::select! {
         _ = terminate.recv() => {}
         _ = tokio::signal::ctrl_c() => {}

@@ -1,7 +1,7 @@
-//! The RunnerPool: one task for each execution, its order to stop, and how it ended.
+//! The runner pool, which runs each execution in its own task and reports how it ended.
 //!
-//! It decides nothing: the session says what begins, stops and is killed. A panic of user code ends one execution, not
-//! the TaskTracker.
+//! The pool makes no decisions: the session chooses which executions start, stop or are killed. A panic in
+//! user code ends only that execution, not the TaskTracker.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -28,13 +28,14 @@ use crate::wire::{pb, read_duration, read_timestamp};
 pub(super) struct Ended {
     pub(super) execution: ExecutionId,
     pub(super) outcome: Outcome,
-    /// It was killed, or noticed that it was told to stop: an error it ended with says nothing about the job.
+    /// Whether the execution was killed or observed its stop signal. If so, its error does not indicate a
+    /// problem with the job.
     pub(super) interrupted: bool,
     pub(super) started_at: Timestamp,
     pub(super) ended_at: Timestamp,
 }
 
-/// The runners by kind, and one for all other kinds if there is one.
+/// The runners by kind, and an optional fallback for all other kinds.
 #[derive(Clone, Default)]
 pub(super) struct Runners {
     pub(super) by_kind: BTreeMap<String, Arc<dyn RawRunner>>,
@@ -48,7 +49,7 @@ impl fmt::Debug for Runners {
 }
 
 impl Runners {
-    /// The kinds to ask for; empty means all.
+    /// Returns the kinds to request from the cluster. An empty list means all kinds.
     pub(super) fn kinds(&self) -> Vec<String> {
         if self.any.is_some() { Vec::new() } else { self.by_kind.keys().cloned().collect() }
     }
@@ -66,7 +67,8 @@ pub(super) struct RunnerPool {
     /// The TaskTracker's identity.
     tasktracker: Arc<str>,
     live: BTreeMap<ExecutionId, Live>,
-    /// Where the ends go; as many fit as executions can run, so no end waits for room.
+    /// Receives the ended executions. The channel is sized for the initial concurrency, so that a send does
+    /// not normally wait.
     ends: mpsc::Sender<Ended>,
 }
 
@@ -87,13 +89,13 @@ impl RunnerPool {
         RunnerPool { runners, journal, clock, tasktracker: tasktracker.into(), live: BTreeMap::new(), ends }
     }
 
-    /// Begins an execution; its end is told once, however it comes.
+    /// Starts an execution. Its end is reported exactly once, whether it returns, panics or is killed.
     pub(super) fn begin(&mut self, push: Arc<pb::JobPush>, payload: Bytes) {
         let execution = ExecutionId::from_u64(push.execution);
         let stop = Arc::new(StopOrder::default());
         self.journal.open(execution);
         let started_at = self.clock.wall();
-        // In one place before it is handed on: what moves is a pointer.
+        // Box the future first, so that passing it on moves only a pointer.
         let running = Box::pin(guarded(self.run(push, payload, Arc::clone(&stop), started_at)));
         let order = Arc::clone(&stop);
         let (ends, clock) = (self.ends.clone(), Arc::clone(&self.clock));
@@ -101,7 +103,7 @@ impl RunnerPool {
             let (outcome, killed) = until_killed(running, &order).await;
             let interrupted = killed || order.is_heard();
             order.rest_is_over().await;
-            // Nobody listens only when the TaskTracker itself is gone.
+            // The send fails only if the TaskTracker has stopped.
             let _ = ends
                 .send(Ended { execution, outcome, interrupted, started_at, ended_at: clock.wall() })
                 .await;
@@ -153,7 +155,7 @@ impl RunnerPool {
         }
     }
 
-    /// Forgets an execution that ended; its last lines are returned.
+    /// Removes an ended execution and returns its remaining log lines.
     pub(super) fn forget(&mut self, execution: ExecutionId) -> Vec<pb::BizLogLine> {
         self.live.remove(&execution);
         self.journal.close(execution)
@@ -166,14 +168,14 @@ impl Drop for RunnerPool {
     }
 }
 
-/// User code that may panic.
+/// Catches panics in user code.
 fn guarded(
     running: impl Future<Output = JobResult<Bytes>> + Send,
 ) -> impl Future<Output = std::thread::Result<Outcome>> + Send {
     AssertUnwindSafe(async { outcome(running.await) }).catch_unwind()
 }
 
-/// Runs user code to its end, its panic or its kill, whichever comes first; says whether it was killed.
+/// Runs user code until it returns, panics or is killed. Also returns whether it was killed.
 async fn until_killed(
     mut running: Pin<Box<impl Future<Output = std::thread::Result<Outcome>> + Send>>,
     order: &StopOrder,
@@ -182,10 +184,10 @@ async fn until_killed(
         biased;
         told = &mut running => (told.unwrap_or_else(|panic| panicked(panic.as_ref())), false),
         () = order.killed() => {
-            (ended(Action::ExecuteException, "killed: it did not stop when it was told to".into()), true)
+            (ended(Action::ExecuteException, "killed: the execution did not stop within its grace period".into()), true)
         }
     };
-    // What user code drops may panic as well.
+    // Destructors in user code can panic too.
     if std::panic::catch_unwind(AssertUnwindSafe(move || drop(running))).is_err() {
         tracing::error!("an execution panicked while it was dropped");
     }
@@ -214,7 +216,7 @@ mod tests {
         const KIND: &'static str = "order";
     }
 
-    /// User code whose end is as bad as it gets.
+    /// A value that panics when it is dropped.
     struct Bomb;
     impl Drop for Bomb {
         fn drop(&mut self) {

@@ -1,7 +1,8 @@
-//! What user code implements, and how what it returns becomes one of LTS's four outcomes.
+//! The traits that user code implements, and the mapping from a runner's return value to one of LTS's four
+//! outcomes.
 //!
-//! `Ok` is EXECUTE_SUCCESS, any error is EXECUTE_EXCEPTION, and a [`JobError`] anywhere in the error's chain says
-//! something more exact. Not here: when a runner runs (`pool`).
+//! `Ok` is `EXECUTE_SUCCESS`. An error is `EXECUTE_EXCEPTION` unless its chain contains a [`JobError`] that
+//! selects another outcome. Runners are invoked by `pool`.
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -16,49 +17,55 @@ use super::excerpt::excerpt;
 use crate::domain::{Action, Millis, Outcome, limits};
 use crate::wire::Payload;
 
-/// What a runner returns; `?` just works.
+/// The return type of a runner. `?` converts any standard error.
 pub type JobResult<T = ()> = Result<T, anyhow::Error>;
 
-/// A marker in an error that decides the outcome; found through any context around it.
+/// An error that selects the outcome of an execution. It is recognised anywhere in the error chain, so
+/// context can be added to it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JobError {
-    /// EXECUTE_FAILED: the run has failed for good and is not retried.
+    /// `EXECUTE_FAILED`: the run has failed permanently and is not retried.
     #[error("{0}")]
     Fail(String),
-    /// EXECUTE_LATER: the run is retried after this delay, or after its policy's, if it has retries left.
+    /// `EXECUTE_LATER`: if the run has retries left, it is retried after `after`, or after its retry policy's
+    /// delay if `after` is `None`.
     #[error("{why}")]
     Later { after: Option<Duration>, why: String },
-    /// The runner stopped because it was told to.
+    /// The runner returned early because it was asked to stop.
     #[error("cancelled")]
     Cancelled,
 }
 
 impl JobError {
-    /// The run has failed for good.
+    /// Fails the run permanently, without a retry.
     pub fn fail(why: impl Into<String>) -> anyhow::Error {
         JobError::Fail(why.into()).into()
     }
 
-    /// Not now: try again after `after`.
+    /// Requests a retry after `after`. The retry counts towards the job's retry limit.
     pub fn retry_in(after: Duration, why: impl Into<String>) -> anyhow::Error {
         JobError::Later { after: Some(after), why: why.into() }.into()
     }
 
-    /// Not now: try again after the delay of the job's policy.
+    /// Requests a retry after the delay of the job's retry policy. The retry counts towards the job's retry
+    /// limit.
     pub fn later(why: impl Into<String>) -> anyhow::Error {
         JobError::Later { after: None, why: why.into() }.into()
     }
 }
 
-/// Runs jobs whose payload is a `P`. Plain async functions of a context and a payload are runners too.
+/// Runs jobs whose payload is a `P`. The trait is also implemented for async functions that take a
+/// [`JobContext`] and a payload.
 pub trait JobRunner<P: Payload>: Send + Sync + 'static {
-    /// Travels back to whoever waits for the result, as JSON of at most 64 KiB.
+    /// The job's result. It is returned to the submitter as JSON of at most 64 KiB; a larger result fails the
+    /// run.
     type Output: Serialize + Send;
 
-    /// Runs one execution. Watch [`JobContext::cancelled`]: some time after it the future is dropped.
+    /// Runs one execution. Long-running code should watch [`JobContext::cancelled`], because the future is
+    /// dropped after a grace period.
     ///
     /// # Errors
-    /// See [`JobError`]; any other error is an EXECUTE_EXCEPTION.
+    /// A [`JobError`] selects the outcome. Any other error is an `EXECUTE_EXCEPTION`.
     fn run(&self, context: JobContext, payload: P) -> impl Future<Output = JobResult<Self::Output>> + Send;
 }
 
@@ -79,13 +86,13 @@ where
 /// The future of a [`RawRunner`].
 pub type RawRun<'a> = Pin<Box<dyn Future<Output = JobResult<Bytes>> + Send + 'a>>;
 
-/// Runs jobs over their bytes, whatever their kind: what the shell and http runners are made of.
+/// Runs jobs of any kind on their raw payload bytes. The shell and HTTP runners implement this trait.
 pub trait RawRunner: Send + Sync + 'static {
-    /// Runs one execution; the bytes it returns are the result.
+    /// Runs one execution and returns the result as bytes.
     fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_>;
 }
 
-/// Decodes the payload and encodes the result around a typed runner.
+/// Adapts a typed runner to [`RawRunner`] by decoding the payload and encoding the result as JSON.
 pub(super) struct Typed<P, R> {
     runner: R,
     payload: PhantomData<fn(P)>,
@@ -100,7 +107,7 @@ impl<P: Payload, R: JobRunner<P>> Typed<P, R> {
 impl<P: Payload, R: JobRunner<P>> RawRunner for Typed<P, R> {
     fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_> {
         Box::pin(async move {
-            // A payload that cannot be read today cannot be read tomorrow: retrying it would only cost.
+            // A retry cannot fix a payload that fails to decode, so the run fails permanently.
             let payload: P = serde_json::from_slice(&payload)
                 .map_err(|error| JobError::fail(format!("the payload is not a {}: {error}", P::KIND)))?;
             let output = self.runner.run(context, payload).await?;
@@ -111,12 +118,12 @@ impl<P: Payload, R: JobRunner<P>> RawRunner for Typed<P, R> {
     }
 }
 
-/// The outcome of what a runner returned.
+/// Converts a runner's return value to an outcome.
 pub(super) fn outcome(returned: JobResult<Bytes>) -> Outcome {
     match returned {
         Ok(result) if result.len() > limits::RESULT_BYTES_MAX => {
             let problem =
-                format!("the result has {} bytes; at most {}", result.len(), limits::RESULT_BYTES_MAX);
+                format!("the result has {} bytes; at most {} are allowed", result.len(), limits::RESULT_BYTES_MAX);
             ended(Action::ExecuteFailed, problem)
         }
         Ok(result) => {
@@ -139,7 +146,7 @@ fn failed(error: &anyhow::Error) -> Outcome {
     }
 }
 
-/// An outcome without a result.
+/// Returns an outcome with an error message and no result.
 pub(super) fn ended(action: Action, error: String) -> Outcome {
     let error = excerpt(error, limits::ERROR_BYTES_MAX);
     Outcome { action, result: Bytes::new(), error, retry_after: None }

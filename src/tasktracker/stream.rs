@@ -1,4 +1,5 @@
-//! One session stream: a task that reads what the cluster says, and a bounded queue of what it is told.
+//! The gRPC stream of a session: a task that reads the cluster's messages, and a bounded queue of outgoing
+//! messages.
 
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -11,24 +12,25 @@ use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
 use pb::task_tracker_service_client::TaskTrackerServiceClient;
 
-/// Messages that may wait to be sent. More than this means that the connection stands still, and a new stream sends
-/// everything that counts again.
+/// The capacity of the outgoing queue. A full queue means that the connection is stalled. The stream is then
+/// replaced, and the new one resends all important messages.
 const QUEUE_MAX: usize = 1024;
 
-/// What a stream tells the loop; the number is the stream's.
+/// An event for the main loop. The number identifies the stream.
 #[derive(Debug)]
 pub(super) enum StreamEvent {
     Heard(u64, FromCluster),
     Lost(u64, Lost),
 }
 
-/// Why a stream ended.
+/// The reason why a stream ended.
 #[derive(Debug)]
 pub(super) struct Lost {
     pub(super) why: String,
-    /// The connection is of no use any more either.
+    /// Whether the underlying connection is unusable too.
     pub(super) connection_lost: bool,
-    /// The JobTracker refused it, and would do so again: what is wrong is in the hello, or in the two versions.
+    /// Set if the JobTracker rejected the stream permanently, because the hello is invalid or the versions
+    /// are incompatible.
     pub(super) refused: Option<Reason>,
 }
 
@@ -44,7 +46,7 @@ impl Lost {
     }
 }
 
-/// A stream that is open or being opened; dropping it ends it.
+/// A stream that is open or being opened. Dropping it closes it.
 #[derive(Debug)]
 pub(super) struct Stream {
     pub(super) number: u64,
@@ -61,15 +63,15 @@ impl Stream {
     }
 
     /// # Errors
-    /// If the queue is full or the stream has ended: either way it is of no use any more.
+    /// Fails if the queue is full or the stream has ended. In both cases the stream must be replaced.
     pub(super) fn send(&self, message: ToCluster) -> Result<(), String> {
         let sent = self.queue.try_send(pb::SessionRequest { message: Some(message) });
-        sent.map_err(|error| format!("the session stands still: {error}"))
+        sent.map_err(|error| format!("the session stream is stalled: {error}"))
     }
 
-    /// Sends what is queued and waits until the cluster has ended the stream.
+    /// Sends the queued messages and waits until the cluster ends the stream.
     pub(super) async fn close(mut self) {
-        // The queue ends when its only sender does.
+        // Replacing the only sender closes the queue.
         self.queue = mpsc::channel(1).0;
         let _ = (&mut self.reader).await;
     }
@@ -94,7 +96,7 @@ async fn read(
         }
         Err(status) => Lost::by(status),
     };
-    // Nobody listens only when the TaskTracker itself is gone.
+    // The send fails only if the TaskTracker has stopped.
     let _ = events.send(StreamEvent::Lost(number, lost)).await;
 }
 

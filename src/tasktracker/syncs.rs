@@ -1,21 +1,21 @@
-//! When the FailStore is synced: a result that the cluster acknowledges within milliseconds need not survive a power cut
-//! here, and each sync is in the way of whoever else uses the disk.
+//! Decides when to sync the FailStore. A result that the cluster acknowledges within milliseconds need not
+//! survive a local power failure, and every sync slows down other users of the disk.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A result is on disk after two of these, or acknowledged.
+/// The interval between checks. After two intervals, a result is either acknowledged or synced.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// What was kept and is not surely on disk.
+/// Tracks the records that are written but may not be on disk.
 #[derive(Debug, Default)]
 pub(super) struct Syncs {
-    /// Absent while nothing is.
+    /// The time of the next check, or `None` if no record is pending.
     look_at: Option<Instant>,
-    /// Since the last look.
+    /// The records written since the last check.
     young: Vec<u64>,
-    /// Before it.
+    /// The records written before the last check.
     old: Vec<u64>,
 }
 
@@ -29,7 +29,8 @@ impl Syncs {
         self.look_at.get_or_insert(now + LOOK_EVERY);
     }
 
-    /// Whether the store is to be synced now; `waits` tells whether a record is still there.
+    /// Returns whether the store must be synced now. `is_pending` returns whether a record is still
+    /// unacknowledged.
     pub(super) fn is_due(&mut self, now: Instant, waits: impl Fn(u64) -> bool) -> bool {
         if self.look_at.is_none_or(|at| now < at) {
             return false;
@@ -57,11 +58,11 @@ mod tests {
         syncs.kept([1, 2], began);
         assert_eq!(syncs.look_at(), Some(at(1)));
         assert!(!syncs.is_due(began, |_| true), "too soon");
-        assert!(!syncs.is_due(at(1), |_| true), "they may be acknowledged any moment");
+        assert!(!syncs.is_due(at(1), |_| true), "the records may still be acknowledged");
         syncs.kept([3], at(1));
-        assert!(!syncs.is_due(at(2), |number| number == 3), "the first two were");
+        assert!(!syncs.is_due(at(2), |number| number == 3), "the first two were acknowledged");
         syncs.kept([4], at(2));
         assert!(syncs.is_due(at(3), |number| number >= 3));
-        assert_eq!(syncs.look_at(), None, "the fourth is on disk with the third");
+        assert_eq!(syncs.look_at(), None, "the fourth is synced with the third");
     }
 }

@@ -1,4 +1,4 @@
-//! LTS's JobRunnerTester: runs a JobRunner without a cluster, as a TaskTracker would.
+//! Runs a [`JobRunner`] in tests without a cluster (LTS: `JobRunnerTester`).
 //!
 //! ```
 //! use raftsman::tasktracker::testing::{Tester, TestJob};
@@ -17,8 +17,8 @@
 //! # }
 //! ```
 //!
-//! The same code decodes the payload, catches a panic and maps an error to an outcome as in a TaskTracker. Not here: retries,
-//! schedules, leases; `raftsman dev` has all of them in one process.
+//! Payload decoding, panic handling and the mapping of errors to outcomes use the same code as a real
+//! TaskTracker. Retries, schedules and leases are not simulated; use `raftsman dev` to test those.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,20 +33,20 @@ use super::{JobRunner, Journal, RawRunner, StopCause, TaskTrackerBuilder};
 use crate::domain::{Action, BizLogLevel, Clock, ExecutionId, Millis, Outcome, SystemClock};
 use crate::wire::{JSON, Payload, duration, pb};
 
-/// The execution that a tester makes.
+/// The id of every test execution.
 const EXECUTION: u64 = 42 << 20;
-/// The identity that its jobs see.
+/// The TaskTracker identity that test jobs see.
 const TASKTRACKER: &str = "tester";
-/// How long an execution has to end after it was told to stop, before it is killed.
+/// How long an execution may continue after it is asked to stop, before it is killed.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Runs one runner.
+/// Runs jobs on a runner without a cluster.
 #[derive(Debug)]
 pub struct Tester {
     runners: Runners,
 }
 
-/// The job that is run: a payload, and what a submitter may say about it.
+/// A job for a [`Tester`]: a payload and its options.
 #[derive(Clone, Debug)]
 pub struct TestJob {
     push: pb::JobPush,
@@ -57,36 +57,37 @@ pub struct TestJob {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TestOutcome {
     pub action: Action,
-    /// The bytes that the runner returned, where it succeeded.
+    /// The bytes that the runner returned, or empty if it failed.
     pub result: Bytes,
-    /// What went wrong.
+    /// The error message, or empty on success.
     pub error: String,
-    /// The delay that the runner asked for.
+    /// The retry delay that the runner requested, if any.
     pub retry_after: Option<Duration>,
-    /// The biz log, each line with its level.
+    /// The business log lines, each prefixed with its level, such as `INFO order 7`.
     pub lines: Vec<String>,
 }
 
 impl Tester {
-    /// Of a typed runner, or of an async function of a context and a payload.
+    /// Creates a tester for a typed runner or an async function that takes a context and a payload.
     pub fn of<P: Payload, R: JobRunner<P>>(runner: R) -> Tester {
         Tester::raw(Typed::<P, R>::new(runner))
     }
 
-    /// Of a runner of bytes.
+    /// Creates a tester for a runner of raw bytes.
     pub fn raw(runner: impl RawRunner) -> Tester {
         Tester { runners: Runners { any: Some(Arc::new(runner)), ..Runners::default() } }
     }
 
-    /// Of all that a TaskTracker would register: the kind of a job chooses, as there.
+    /// Creates a tester for all runners registered on `builder`. As in a TaskTracker, the job's kind selects
+    /// the runner.
     pub fn of_tracker(builder: TaskTrackerBuilder) -> Tester {
         Tester { runners: builder.runners }
     }
 
-    /// Runs a job once and waits for its end.
+    /// Runs a job once and returns its outcome.
     ///
     /// # Panics
-    /// If there is no tokio runtime.
+    /// Panics outside a Tokio runtime.
     pub async fn run(&self, job: TestJob) -> TestOutcome {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let journal = Arc::new(Journal::new(Arc::clone(&clock), BizLogLevel::Debug));
@@ -112,7 +113,7 @@ impl Tester {
     }
 }
 
-/// Waits for the end; tells the execution to stop after a while, and kills it if it does not.
+/// Waits for the execution to end. Asks it to stop after `after`, and kills it if it does not stop in time.
 async fn stopped(
     pool: &RunnerPool,
     ended: &mut mpsc::Receiver<Ended>,
@@ -137,17 +138,17 @@ fn text(line: &pb::BizLogLine) -> String {
 }
 
 impl TestJob {
-    /// A job with this payload, as JSON.
+    /// Creates a job with this payload, encoded as JSON.
     ///
     /// # Panics
-    /// If the payload cannot be written as JSON.
+    /// Panics if the payload cannot be serialized to JSON.
     pub fn of<P: Payload>(payload: &P) -> TestJob {
-        let json = serde_json::to_vec(payload).expect("a payload can be written as JSON");
+        let json = serde_json::to_vec(payload).expect("the payload must serialize to JSON");
         let job = TestJob::raw(P::KIND, json);
         TestJob { push: pb::JobPush { content_type: JSON.into(), ..job.push }, ..job }
     }
 
-    /// A job of bytes.
+    /// Creates a job with a raw payload.
     pub fn raw(kind: impl Into<String>, payload: impl Into<Bytes>) -> TestJob {
         let push = pb::JobPush {
             execution: EXECUTION,
@@ -177,21 +178,22 @@ impl TestJob {
         self
     }
 
-    /// Which attempt at the run it is, from 1.
+    /// Sets the attempt number. The default is 1, the first attempt.
     #[must_use]
     pub fn attempt(mut self, attempt: u32) -> TestJob {
         self.push.attempt = attempt;
         self
     }
 
-    /// The job's run timeout: then it is told to stop, and a second later it is killed.
+    /// Sets the run timeout. When it expires, the execution is asked to stop, and it is killed one second
+    /// later. There is no timeout by default.
     #[must_use]
     pub fn run_timeout(mut self, timeout: Duration) -> TestJob {
         self.push.run_timeout = Some(duration(Millis::from(timeout)));
         self
     }
 
-    /// Terminates it after this, as an operator would.
+    /// Terminates the execution after this time, as an operator would. This overrides the run timeout.
     #[must_use]
     pub fn stop_after(mut self, after: Duration) -> TestJob {
         self.stop_after = Some(after);
@@ -204,10 +206,10 @@ impl TestOutcome {
         self.action == Action::ExecuteSuccess
     }
 
-    /// What a typed runner returned.
+    /// Decodes the result of a typed runner.
     ///
     /// # Errors
-    /// If it is not the JSON of a `T`.
+    /// Fails if the result is not valid JSON for `T`.
     pub fn result<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
         serde_json::from_slice(&self.result)
     }
@@ -235,7 +237,7 @@ mod tests {
             "panic" => panic!("at the disco"),
             "wait" => {
                 context.cancelled().await;
-                Err(anyhow::anyhow!("stopped: {}", context.stop_cause().expect("it was told why")))
+                Err(anyhow::anyhow!("stopped: {}", context.stop_cause().expect("a stop has a cause")))
             }
             "hang" => std::future::pending().await,
             _ => Ok(context.attempt()),
@@ -255,7 +257,7 @@ mod tests {
         assert_eq!((later.action, later.retry_after), (Action::ExecuteLater, Some(Duration::from_secs(5))));
         let failed = ended("fail", |job| job).await;
         assert_eq!((failed.action, failed.error.as_str()), (Action::ExecuteFailed, "no carrier"));
-        assert_eq!(failed.lines, ["INFO test fail"], "what was said before the end is there");
+        assert_eq!(failed.lines, ["INFO test fail"], "lines logged before the failure are kept");
         let panicked = ended("panic", |job| job).await;
         assert_eq!(panicked.error, "panicked: at the disco");
         let wrong = Tester::of(ship).run(TestJob::raw("order", "not json")).await;
@@ -291,7 +293,7 @@ mod tests {
         assert_eq!(told.result::<Vec<String>>().ok(), Some(expected.map(str::to_owned).into()));
     }
 
-    /// LTS made a new runner for each job unless a Spring bean was shared.
+    /// LTS created a new runner for each job unless a Spring bean was shared.
     #[tokio::test]
     async fn a_runner_is_shared_by_all_jobs_and_a_closure_may_make_one_for_each() {
         struct Counting(AtomicU32);
@@ -311,7 +313,7 @@ mod tests {
         assert_eq!(fresh.run(job()).await.result::<u32>().ok(), Some(0));
     }
 
-    /// LTS's dispatch by shard value, with its `_LTS_DEFAULT`.
+    /// This corresponds to LTS's dispatch by shard value, with `_LTS_DEFAULT` as the fallback.
     #[tokio::test]
     async fn a_kind_chooses_its_runner_and_other_kinds_go_to_the_fallback_if_there_is_one() {
         struct Fallback;

@@ -1,4 +1,4 @@
-//! A TaskTracker against a fake cluster in the same process, over real sockets.
+//! Tests a TaskTracker against a fake cluster in the same process, over real sockets.
 
 use std::sync::Mutex as StdMutex;
 
@@ -19,7 +19,7 @@ use pb::task_tracker_service_server::{TaskTrackerService, TaskTrackerServiceServ
 
 mod steering;
 
-/// What user code gets, the journal it writes to, and the order to stop it.
+/// Returns a job context with its journal and its stop signal.
 #[cfg(feature = "cli")]
 pub(super) fn context() -> (JobContext, Arc<Journal>, Arc<StopOrder>) {
     context_with(&[("order-id", "77")])
@@ -36,7 +36,7 @@ pub(super) fn context_with(params: &[(&str, &str)]) -> (JobContext, Arc<Journal>
         content_type: "text/plain".into(),
         params: params.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
         attempt: 1,
-        planned_time: Some(crate::wire::timestamp("2031-04-05T06:07:08.009Z".parse().expect("it is a time"))),
+        planned_time: Some(crate::wire::timestamp("2031-04-05T06:07:08.009Z".parse().expect("the timestamp is valid"))),
         ..Default::default()
     };
     let journal = Arc::new(Journal::new(Arc::new(SystemClock), BizLogLevel::Debug));
@@ -46,7 +46,7 @@ pub(super) fn context_with(params: &[(&str, &str)]) -> (JobContext, Arc<Journal>
     (context, journal, stop)
 }
 
-/// One session as the cluster sees it.
+/// The cluster's end of one session.
 struct FakeSession {
     requests: Streaming<pb::SessionRequest>,
     responses: mpsc::Sender<Result<pb::SessionResponse, Status>>,
@@ -60,11 +60,12 @@ impl FakeSession {
             .expect("the stream is open");
     }
 
-    /// The next message that does not come by the clock alone, as heartbeats and minutes do; `None` at the end of the stream.
+    /// Returns the next message other than a heartbeat or samples, or `None` at the end of the stream.
+    /// Heartbeats are acknowledged.
     async fn next(&mut self) -> Option<ToCluster> {
         loop {
             let next = tokio::time::timeout(Duration::from_secs(20), self.requests.message()).await;
-            match next.expect("something comes within 20 s").ok()??.message? {
+            match next.expect("a message arrives within 20 s").ok()??.message? {
                 ToCluster::Heartbeat(beat) => {
                     self.say(FromCluster::HeartbeatAck(pb::HeartbeatAck { sequence: beat.sequence })).await;
                 }
@@ -74,7 +75,7 @@ impl FakeSession {
         }
     }
 
-    /// The next result, whatever comes before it.
+    /// Returns the next result and skips other messages.
     async fn result(&mut self) -> pb::ExecutionResult {
         loop {
             if let ToCluster::Completed(completed) = self.next().await.expect("the stream is open") {
@@ -119,7 +120,7 @@ impl FakeSession {
 
 struct FakeTrackerService {
     sessions: mpsc::Sender<FakeSession>,
-    /// What it answers to each hello, if not by a session.
+    /// If set, every session is rejected with this reason.
     refuses: Option<Reason>,
 }
 
@@ -159,7 +160,7 @@ impl TaskTrackerService for FakeTrackerService {
     }
 }
 
-/// A JobTracker with a leadership and sessions.
+/// A fake JobTracker that serves the leadership and TaskTracker services.
 struct FakeNode {
     server: FakeServer,
     leadership: FakeLeadership,
@@ -183,7 +184,7 @@ impl FakeNode {
 
     async fn session(&mut self) -> FakeSession {
         let next = tokio::time::timeout(Duration::from_secs(20), self.sessions.recv()).await;
-        next.expect("a session comes within 20 s").expect("the server lives")
+        next.expect("a session opens within 20 s").expect("the server is running")
     }
 }
 
@@ -193,7 +194,7 @@ impl Payload for Note {
     const KIND: &'static str = "note";
 }
 
-/// A TaskTracker whose jobs wait until they are released, and its shutdown.
+/// A TaskTracker whose jobs block until the test releases them.
 struct Tracker {
     running: tokio::task::JoinHandle<Result<(), TaskTrackerError>>,
     shutdown: Option<oneshot::Sender<()>>,
@@ -280,7 +281,8 @@ async fn when_the_leader_dies_executions_keep_running_and_the_next_leader_hears_
     let runs = if done == 5 << 20 { 6 << 20 } else { 5 << 20 };
     drop(n1);
     n2.leadership.says(n2.server.address, 2);
-    // A slow start may have asked n2 to relay before n1 was connected: those sessions are over.
+    // After a slow start, the TaskTracker may have asked n2 to relay before it connected to n1. Skip those
+    // ended sessions.
     let (mut session, hello) = loop {
         let mut session = n2.session().await;
         let hello = session.hello().await;
@@ -291,7 +293,7 @@ async fn when_the_leader_dies_executions_keep_running_and_the_next_leader_hears_
     assert_eq!(hello.start_number, first.start_number);
     assert_eq!((hello.session_id.as_str(), hello.running, hello.owed), ("1.0", vec![runs], vec![done]));
     session.welcome(2).await;
-    assert_eq!(session.result().await.execution, done, "what was not acknowledged is sent again");
+    assert_eq!(session.result().await.execution, done, "unacknowledged results are resent");
     session.push(runs >> 20, 2, "again").await;
     session.push(done >> 20, 2, "again").await;
     assert_eq!(session.result().await.execution, done);
@@ -361,10 +363,10 @@ async fn cut_off_it_stops_its_executions_and_gives_them_back() {
     session.hello().await;
     session.welcome(1).await;
     session.push(5, 1, "five").await;
-    // From here on no heartbeat is answered, though the stream lives.
+    // From here on, heartbeats are not acknowledged although the stream stays open.
     loop {
         let message =
-            session.requests.message().await.expect("the stream is open").expect("and goes on").message;
+            session.requests.message().await.expect("the stream is open").expect("the stream has not ended").message;
         if let Some(ToCluster::Returned(returned)) = message {
             assert_eq!(
                 (returned.executions.as_slice(), returned.reason()),
@@ -387,15 +389,15 @@ async fn a_refusal_for_good_ends_it_with_the_reason() {
     session
         .say(FromCluster::Refused(pb::Refused { reason, message: "w1 lives".into(), ..Default::default() }))
         .await;
-    let error = tracker.ended().await.expect_err("it is refused");
-    assert_eq!(error.to_string(), "refused by the cluster: w1 lives");
+    let error = tracker.ended().await.expect_err("the tasktracker is rejected");
+    assert_eq!(error.to_string(), "rejected by the cluster: w1 lives");
 }
 
 #[tokio::test]
 async fn a_hello_that_is_wrong_ends_it_instead_of_being_repeated() {
     let node = FakeNode::with(Some(Reason::InvalidArgument)).await;
     node.leadership.says(node.server.address, 1);
-    let error = Tracker::start(&[&node], |builder| builder).ended().await.expect_err("it is refused");
+    let error = Tracker::start(&[&node], |builder| builder).ended().await.expect_err("the tasktracker is rejected");
     assert!(
         matches!(error, TaskTrackerError::Refused { reason: Some(Reason::InvalidArgument), .. }),
         "{error:?}"
@@ -424,10 +426,10 @@ async fn the_hooks_hear_of_leaders() {
 #[tokio::test]
 async fn a_wrong_configuration_is_named_before_anything_runs() {
     let wrong = async |builder: TaskTrackerBuilder| {
-        builder.run_until(std::future::pending()).await.expect_err("it is wrong").to_string()
+        builder.run_until(std::future::pending()).await.expect_err("the configuration is invalid").to_string()
     };
     let right = || TaskTracker::builder("trade").register::<Note, _>(async |_: JobContext, _: Note| Ok(()));
-    assert_eq!(wrong(right().concurrency(0)).await, "concurrency: is 0; 1 to 4096");
+    assert_eq!(wrong(right().concurrency(0)).await, "concurrency: is 0; must be between 1 and 4096");
     assert!(
         wrong(right().addresses("nowhere")).await.starts_with("addresses: \"nowhere\" is not an address")
     );

@@ -1,5 +1,8 @@
-//! What a service's answer means: 2xx is EXECUTE_SUCCESS with the body as the result; 409, 425, 429 and 503 are
-//! EXECUTE_LATER, after Retry-After if it is given; other 4xx are EXECUTE_FAILED; all else, redirects too, is EXECUTE_EXCEPTION.
+//! Maps a service's HTTP response to an outcome.
+//!
+//! 2xx is `EXECUTE_SUCCESS`, with the body as the result. 409, 425, 429 and 503 are `EXECUTE_LATER` and
+//! honour `Retry-After`. Other 4xx statuses are `EXECUTE_FAILED`. Everything else, including redirects, is
+//! `EXECUTE_EXCEPTION`.
 
 use std::time::Duration;
 
@@ -13,17 +16,17 @@ use crate::domain::limits;
 use crate::tasktracker::excerpt::{Excerpt, excerpt};
 use crate::tasktracker::{JobError, JobResult};
 
-/// How much of a refusal's body is told.
+/// The maximum number of bytes of an error response's body that are included in the error message.
 const ERROR_BODY_BYTES_MAX: usize = 2 << 10;
-/// How long a Location may be to be told in full.
+/// The maximum length of a `Location` header in the error message.
 const LOCATION_BYTES_MAX: usize = 1 << 10;
 
 pub(super) async fn result(response: Response) -> JobResult<Bytes> {
     let (status, headers) = (response.status(), response.headers().clone());
     if status.is_success() {
-        return read(response, limits::RESULT_BYTES_MAX).await.context("the answer broke off");
+        return read(response, limits::RESULT_BYTES_MAX).await.context("cannot read the response body");
     }
-    // The status is what counts; the body only says more.
+    // The status determines the outcome. The body only adds detail, so a read error is ignored.
     let body = read(response, ERROR_BODY_BYTES_MAX).await.unwrap_or_default();
     let said = [redirected(status, &headers), String::from_utf8_lossy(&body).trim().to_owned()];
     let said: Vec<String> = said.into_iter().filter(|part| !part.is_empty()).collect();
@@ -44,11 +47,12 @@ fn redirected(status: StatusCode, headers: &HeaderMap) -> String {
     location.map_or(String::new(), |location| {
         let location = String::from_utf8_lossy(location.as_bytes()).into_owned();
         let location = excerpt(location, LOCATION_BYTES_MAX);
-        format!("it redirects to {location}, which is not followed")
+        format!("the redirect to {location} is not followed")
     })
 }
 
-/// Seconds, or a date by the service's own clock.
+/// Parses `Retry-After`, which is either seconds or a date. A date is compared with the response's own `Date`
+/// header.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = |name: HeaderName| headers.get(name)?.to_str().ok().map(str::trim);
     let asked = text(RETRY_AFTER)?;
@@ -57,11 +61,11 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     }
     let instant = |date: &str| rfc2822::parse(date).ok().map(|date| date.timestamp());
     let wait = instant(asked)?.duration_since(text(DATE).and_then(instant)?);
-    // What is past is now.
+    // A date in the past means no delay.
     Some(wait.try_into().unwrap_or_default())
 }
 
-/// The whole body, or what is kept of one that is too long.
+/// Reads the body and truncates it to `bytes_max`.
 async fn read(mut response: Response, bytes_max: usize) -> Result<Bytes, reqwest::Error> {
     let mut body = Excerpt::of_at_most(bytes_max);
     while let Some(chunk) = response.chunk().await? {

@@ -1,7 +1,8 @@
-//! Calls a URL for each job: POST, the payload as the body, what the job is in headers.
+//! The HTTP runner, which sends a POST request for each job, with the payload as the body and the job's
+//! metadata in headers.
 //!
-//! The answer decides ([`answer`]). Each call has a connection of its own, and redirects are not followed
-//! (`http_client`). A stop drops the call.
+//! The response determines the outcome (see [`answer`]). Each request uses its own connection, and redirects
+//! are not followed (see `http_client`). Stopping the execution aborts the request.
 
 mod answer;
 mod request;
@@ -19,10 +20,10 @@ use super::{JobContext, JobError, JobResult, RawRun, RawRunner};
 use crate::domain::FieldError;
 use crate::http_client::{Proxies, Trust, client};
 
-/// How long a connect may take, with the handshake of https.
+/// The connect timeout, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The http runner.
+/// A runner that posts each job to a URL.
 #[derive(Clone, Debug)]
 pub struct HttpRunner {
     client: Client,
@@ -30,26 +31,29 @@ pub struct HttpRunner {
 }
 
 impl HttpRunner {
+    /// Creates a runner that trusts the system's certificates.
+    ///
     /// # Errors
-    /// If `url` is not an `http://` or `https://` URL, or this system trusts no certificates for the latter.
+    /// Fails if `url` is not an `http://` or `https://` URL, or if it uses HTTPS and the system has no
+    /// trusted certificates.
     pub fn new(url: &str) -> Result<HttpRunner, FieldError> {
         let url = read(url)?;
         HttpRunner::trusting(&Trust::System, url)
             .map_err(|error| FieldError::new("url", format!("cannot be called: {error:#}")))
     }
 
-    /// Trusts the certificates of a PEM file, in place of the system's.
+    /// Creates a runner that trusts only the certificates in a PEM file.
     ///
     /// # Errors
-    /// If `url` is not an `https://` URL, or the file holds no certificates.
+    /// Fails if `url` is not an `https://` URL or the file contains no certificates.
     pub fn with_ca_file(url: &str, ca_file: &Path) -> Result<HttpRunner, FieldError> {
         HttpRunner::over_https(url, &Trust::File(ca_file.to_owned()))
     }
 
-    /// Trusts the certificates of a PEM file in addition to the system's.
+    /// Creates a runner that trusts the certificates in a PEM file in addition to the system's.
     ///
     /// # Errors
-    /// If `url` is not an `https://` URL, or the file holds no certificates.
+    /// Fails if `url` is not an `https://` URL or the file contains no certificates.
     pub fn with_extra_ca_file(url: &str, ca_file: &Path) -> Result<HttpRunner, FieldError> {
         HttpRunner::over_https(url, &Trust::SystemAndFile(ca_file.to_owned()))
     }
@@ -57,10 +61,10 @@ impl HttpRunner {
     fn over_https(url: &str, trust: &Trust) -> Result<HttpRunner, FieldError> {
         let url = read(url)?;
         if url.scheme() != "https" {
-            return Err(FieldError::new("ca_file", "is for https, and the URL is not"));
+            return Err(FieldError::new("ca_file", "requires an https:// URL"));
         }
         HttpRunner::trusting(trust, url)
-            .map_err(|error| FieldError::new("ca_file", format!("is of no use: {error:#}")))
+            .map_err(|error| FieldError::new("ca_file", format!("cannot be used: {error:#}")))
     }
 
     fn trusting(trust: &Trust, url: Url) -> anyhow::Result<HttpRunner> {
@@ -72,7 +76,8 @@ impl HttpRunner {
         let call = async {
             let request =
                 self.client.post(self.url.clone()).headers(request::headers(&context)).body(payload);
-            // The URL may hold a password or a token, and whoever reads the job reads the error.
+            // Omit the URL from the error. It may contain a password or token, and the error is visible to
+            // everyone who can read the job.
             let sent = request.send().await.map_err(reqwest::Error::without_url);
             let place = || format!("the call to {} failed", self.url.origin().ascii_serialization());
             answer::result(sent.with_context(place)?).await

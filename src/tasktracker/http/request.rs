@@ -1,8 +1,9 @@
-//! What a service is told about its job, in headers: docs/guides/tasktracker.md has them all.
+//! Builds the request headers that carry a job's metadata. docs/guides/tasktracker.md lists them.
 //!
-//! A header takes visible ASCII only. A text with other characters is percent-encoded as in URLs, and [`ENCODED`] names the
-//! header, since a text of ASCII alone stays as it is and may look encoded. Params are one JSON object with such characters
-//! as `\u` escapes: their names are no names of headers, and many services take no more than 100 of those.
+//! Header values may contain only visible ASCII. Other values are percent-encoded and their headers are
+//! listed in [`ENCODED`], because an unencoded ASCII value could look encoded. Params are sent as one JSON
+//! object with `\u` escapes, because param names need not be valid header names and many servers accept at
+//! most 100 headers.
 
 use std::fmt::Write as _;
 
@@ -11,9 +12,9 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use crate::tasktracker::JobContext;
 use crate::tasktracker::facts::FACTS;
 
-/// Holds the params.
+/// The header that holds the params as JSON.
 const PARAMS: HeaderName = HeaderName::from_static("x-raftsman-params");
-/// Names the headers whose values are percent-encoded, with commas between.
+/// The header that lists, separated by commas, the headers whose values are percent-encoded.
 const ENCODED: HeaderName = HeaderName::from_static("x-raftsman-encoded");
 
 pub(super) fn headers(context: &JobContext) -> HeaderMap {
@@ -22,7 +23,7 @@ pub(super) fn headers(context: &JobContext) -> HeaderMap {
     let content_type = (CONTENT_TYPE, context.content_type().to_owned());
     let mut headers = texts(std::iter::once(content_type).chain(facts));
     if !context.params().is_empty() {
-        let params = serde_json::to_string(context.params()).expect("a map of texts can be written as JSON");
+        let params = serde_json::to_string(context.params()).expect("a map of strings serializes to JSON");
         headers.insert(PARAMS, value(escaped(&params)));
     }
     headers
@@ -31,7 +32,7 @@ pub(super) fn headers(context: &JobContext) -> HeaderMap {
 fn texts(told: impl Iterator<Item = (HeaderName, String)>) -> HeaderMap {
     let (mut headers, mut encoded) = (HeaderMap::new(), Vec::new());
     for (name, text) in told {
-        // Blanks around a value are lost on the way.
+        // HTTP strips leading and trailing spaces, so such values are encoded too.
         if text.chars().all(is_visible) && text.trim() == text {
             headers.insert(name, value(text));
         } else {
@@ -58,13 +59,13 @@ fn percent_encoded(text: &str) -> String {
     for byte in text.bytes() {
         match byte {
             b'!'..=b'~' if byte != b'%' => encoded.push(byte.into()),
-            _ => write!(encoded, "%{byte:02X}").expect("a String takes everything"),
+            _ => write!(encoded, "%{byte:02X}").expect("writing to a String cannot fail"),
         }
     }
     encoded
 }
 
-/// The same JSON in ASCII: what is not stands within texts only.
+/// Escapes JSON to visible ASCII. This is safe because other characters occur only inside JSON strings.
 fn escaped(json: &str) -> String {
     let mut escaped = String::new();
     for c in json.chars() {
@@ -72,7 +73,7 @@ fn escaped(json: &str) -> String {
             escaped.push(c);
         } else {
             for unit in c.encode_utf16(&mut [0; 2]) {
-                write!(escaped, "\\u{unit:04x}").expect("a String takes everything");
+                write!(escaped, "\\u{unit:04x}").expect("writing to a String cannot fail");
             }
         }
     }

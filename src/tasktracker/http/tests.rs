@@ -1,4 +1,5 @@
-//! The http runner against services of this test: what arrives there, and what becomes of each answer.
+//! Tests the HTTP runner against local mock servers: the requests that it sends and the outcome of each
+//! response.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -10,7 +11,7 @@ use crate::tasktracker::StopCause;
 use crate::tasktracker::runner;
 use crate::tasktracker::tests::context;
 
-/// Answers one call with `answer`; returns what was asked and what became of it.
+/// Serves one request with `response` and returns the request text and the outcome.
 async fn call(answer: &str) -> (String, Outcome) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let runner = HttpRunner::new(&format!("http://{}/jobs", listener.local_addr().unwrap())).unwrap();
@@ -77,7 +78,7 @@ async fn a_redirect_is_not_followed_and_the_error_says_where_to() {
         "HTTP/1.1 302 Found\r\nLocation: /login?next=jobs\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
     let (_, outcome) = call(login).await;
     assert_eq!(outcome.action, Action::ExecuteException);
-    assert_eq!(outcome.error, "status 302 Found: it redirects to /login?next=jobs, which is not followed");
+    assert_eq!(outcome.error, "status 302 Found: the redirect to /login?next=jobs is not followed");
 }
 
 #[tokio::test]

@@ -1,8 +1,7 @@
-//! The processes that a run has started, found where the system lists them.
+//! Finds and signals all processes that a run has started, using `/proc`.
 //!
-//! A script starts programs, these start others, and some leave their process group and their parents behind, as daemons
-//! do. They are known by the group, by their parents, and by the run's mark. Where the system lists nothing, the group is all
-//! there is.
+//! Daemons leave their process group and their parent, so a run's processes are identified by process group,
+//! by ancestry and by the run's marker. On systems without `/proc`, only the process group is known.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,15 +13,17 @@ use tokio::time::Instant;
 
 use super::mark;
 
-/// Between two looks while something is waited for: the first, which doubles, and the last.
+/// The initial and the maximum interval between scans while waiting for processes to exit. The interval
+/// doubles each time.
 const PAUSE_FIRST: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(100);
-/// How long what was killed may take to go. Longer takes only what belongs to another user or hangs in the kernel, as on a
-/// dead network disk: nobody can end that, and waiting for ever would take a slot for ever.
+/// How long to wait for killed processes to exit. A process takes longer only if it belongs to another user
+/// or is stuck in the kernel, for example on a dead network disk. It cannot be ended, and waiting for it
+/// would occupy a slot indefinitely.
 pub(super) const KILLED_PATIENCE: Duration = Duration::from_secs(10);
-/// How much of a command line is told.
+/// The maximum length of a command line in a message.
 const NAME_CHARS_MAX: usize = 80;
-/// How many processes are told by name.
+/// The maximum number of processes named in a message.
 const NAMES_MAX: usize = 10;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +31,7 @@ pub(super) struct Process {
     pub(super) pid: i32,
     pub(super) parent: i32,
     pub(super) group: i32,
-    /// When it began, in the system's own count: a number that is used again has another one.
+    /// The start time in clock ticks since boot, which distinguishes processes that reuse a pid.
     pub(super) began: u64,
     pub(super) name: String,
 }
@@ -41,7 +42,7 @@ impl fmt::Display for Process {
     }
 }
 
-/// Some of them by name, and how many more there are.
+/// Formats the first few processes by name, followed by the number of the others.
 pub(super) fn names(processes: &[Process]) -> String {
     let told: Vec<String> = processes.iter().take(NAMES_MAX).map(ToString::to_string).collect();
     match processes.len().saturating_sub(NAMES_MAX) {
@@ -50,7 +51,7 @@ pub(super) fn names(processes: &[Process]) -> String {
     }
 }
 
-/// All processes that live; none where the system lists none.
+/// Lists all processes except zombies. The list is empty on systems without `/proc`.
 #[cfg(target_os = "linux")]
 pub(super) fn all() -> Vec<Process> {
     let Ok(listed) = procfs::process::all_processes() else { return Vec::new() };
@@ -73,7 +74,7 @@ pub(super) fn all() -> Vec<Process> {
     Vec::new()
 }
 
-/// Those with their command lines as names.
+/// Replaces the names of the first few processes with their command lines.
 pub(super) fn named(mut processes: Vec<Process>) -> Vec<Process> {
     for process in processes.iter_mut().take(NAMES_MAX) {
         let line = std::fs::read(format!("/proc/{}/cmdline", process.pid)).unwrap_or_default();
@@ -86,7 +87,7 @@ pub(super) fn named(mut processes: Vec<Process>) -> Vec<Process> {
     processes
 }
 
-/// Those of `all` that are below `above`, however deep, and not in it.
+/// Returns the pids of all descendants of `roots`, excluding `roots` themselves.
 pub(super) fn below(all: &[Process], above: &BTreeSet<i32>) -> BTreeSet<i32> {
     let mut family = above.clone();
     loop {
@@ -99,10 +100,10 @@ pub(super) fn below(all: &[Process], above: &BTreeSet<i32>) -> BTreeSet<i32> {
     }
 }
 
-/// Signals whole groups at once, so that what is being started at this moment hears it too.
+/// Signals whole process groups, so that processes that are being forked at this moment get the signal too.
 pub(super) fn signal(processes: &[Process], signal: Signal) {
     let own = getpgrp().as_raw_nonzero().get();
-    // What cannot be signalled has ended, or is another user's.
+    // Errors are ignored: the process has exited or belongs to another user.
     for group in
         processes.iter().map(|one| one.group).filter(|group| *group != own).collect::<BTreeSet<i32>>()
     {
@@ -113,21 +114,21 @@ pub(super) fn signal(processes: &[Process], signal: Signal) {
     }
 }
 
-/// A process group as if it were one process, for systems that list none.
+/// Represents a process group as a single process, for systems without `/proc`.
 pub(super) fn group_as_one(group: Pid) -> Option<Process> {
     let pid = group.as_raw_nonzero().get();
     let one = Process { pid, parent: 0, group: pid, began: 0, name: "process group".into() };
     test_kill_process_group(group).is_ok().then_some(one)
 }
 
-/// What belongs to a run, or to some.
+/// The processes of one or more runs.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Family {
     /// The process group of the run's main process.
     pub(super) group: Option<Pid>,
-    /// The directories of their marks.
+    /// The marker directories of the runs.
     marks: Vec<String>,
-    /// Who belonged to it when it was looked at last, with its beginning.
+    /// The pids and start times of the members at the last scan.
     known: BTreeMap<i32, u64>,
 }
 
@@ -136,7 +137,8 @@ impl Family {
         Family { marks, ..Family::default() }
     }
 
-    /// Who lives. This reads hundreds of files: not for a thread that serves others.
+    /// Returns the members that are still running. This reads hundreds of files, so it must not run on an
+    /// async worker thread.
     pub(super) fn living(&mut self) -> Vec<Process> {
         let mut all = all();
         if all.is_empty() {
@@ -155,7 +157,8 @@ impl Family {
         all
     }
 
-    /// Asks all to stop, waits until they are gone, and kills what is left after the grace; returns what cannot be killed.
+    /// Sends SIGTERM to all members, waits for them to exit, and sends SIGKILL after the grace period.
+    /// Returns the processes that cannot be killed.
     pub(super) async fn stop(&mut self, grace: Duration) -> Vec<Process> {
         let kill_at = Instant::now() + grace;
         let (mut said, mut pause) = (None, PAUSE_FIRST);
@@ -170,7 +173,8 @@ impl Family {
                 (said, pause) = (Some(says), PAUSE_FIRST);
                 signal(&living, says);
             } else if says == Signal::KILL {
-                // TERM goes out once: what their own handlers start is left to do its work.
+                // SIGKILL is repeated, but SIGTERM is sent only once, so that processes started by signal
+                // handlers can finish their cleanup.
                 signal(&living, says);
             }
             let rest = kill_at.saturating_duration_since(now);
@@ -179,15 +183,15 @@ impl Family {
         }
     }
 
-    /// [`Family::living`] on a thread that may wait, with names.
+    /// Runs [`ProcessTree::running`] on a blocking thread and adds the command lines.
     pub(super) async fn look(&mut self) -> Vec<Process> {
-        // Not taken: whoever no longer waits for this must still be able to look.
+        // Clone instead of taking, so that `self` stays usable if this future is dropped.
         let mut family = self.clone();
         let looked = tokio::task::spawn_blocking(move || {
             let living = named(family.living());
             (family, living)
         });
-        let (family, living) = looked.await.expect("a look does not panic");
+        let (family, living) = looked.await.expect("the scan does not panic");
         *self = family;
         living
     }

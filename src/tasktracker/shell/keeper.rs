@@ -1,10 +1,12 @@
-//! The keeper: a process beside the TaskTracker that starts a run's main process and outlives them both, so that nothing that
-//! the run started does.
+//! The supervisor (`job-keeper`): a helper process that starts a run's main process and ensures that none of
+//! the run's processes outlive a killed TaskTracker.
 //!
-//! It is the same binary in another role. The system gives it whatever loses its parent below it, so it knows all that
-//! belongs to a run, also what left its group and wiped its environment, and it hears when the last of it is gone. When
-//! the TaskTracker dies, however it does, the line to it ends, and the keeper stops the run. Signals that go to all
-//! processes of a service are not meant for it. One run at a time, one after another: a start costs no new keeper.
+//! It is the same binary in another role. As a child subreaper it adopts all orphaned descendants, so it
+//! knows every process of the run, including those that left the process group and cleared their environment,
+//! and it notices when the last one exits. When the TaskTracker dies for any reason, their socket closes and
+//! the supervisor stops the run. It ignores termination signals, which a service manager sends to all
+//! processes of a service. It serves one run at a time and is reused, so starting a run does not require a
+//! new supervisor.
 
 use std::io;
 use std::os::fd::AsFd as _;
@@ -23,21 +25,23 @@ use super::family::{self, KILLED_PATIENCE, Process};
 use super::line::{Begin, Line, Order, Report};
 use super::mark;
 
-/// The only argument of this binary in the role of a keeper. To the binary of the unit tests it is the name of a test.
+/// The sole argument that starts this binary as a supervisor. In the unit test binary, it selects the test of
+/// the same name.
 pub(super) const ROLE: &str = "keep_a_run";
-/// What it calls itself: a `pkill raftsman` shall not take away what cleans up behind it.
+/// The process name. It does not contain "raftsman", so that `pkill raftsman` leaves the supervisors to clean
+/// up.
 pub(super) const NAME: &str = "job-keeper";
-/// Between two kills of what is being killed, since it may start more.
+/// The interval between repeated kills, which catch processes that were forked in the meantime.
 const KILL_AGAIN_AFTER: Duration = Duration::from_millis(50);
 
-/// Runs the keeper if this process was started as one; else there is nothing to do.
+/// Runs the supervisor if this process was started as one. Otherwise returns `None`.
 pub(crate) fn keep_if_told() -> Option<ExitCode> {
     let mut arguments = std::env::args_os().skip(1);
     if arguments.next()? != ROLE || arguments.next().is_some() {
         return None;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    // Nobody reads what it could say: the TaskTracker notices its end.
+    // Errors are not printed, because the output is discarded. The TaskTracker notices the exit.
     let kept = runtime.and_then(|runtime| runtime.block_on(keep()));
     Some(if kept.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -45,7 +49,7 @@ pub(crate) fn keep_if_told() -> Option<ExitCode> {
 async fn keep() -> io::Result<()> {
     set_child_subreaper(Some(getpid()))?;
     rustix::thread::set_name(c"job-keeper")?;
-    // Heard, and nothing is done.
+    // Install handlers for these signals in order to ignore them.
     let _deaf = [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup(), SignalKind::quit()]
         .map(listen)
         .into_iter()
@@ -92,11 +96,11 @@ enum Happened {
 }
 
 struct Keeper {
-    /// `None` once the TaskTracker is gone.
+    /// The channel to the TaskTracker, or `None` after it has exited.
     line: Option<Line>,
     run: Option<Run>,
-    /// The TaskTracker is the first process of its system, as in a container: what loses its parent would become its child,
-    /// and it takes no ends but those of its keepers.
+    /// Whether the TaskTracker is PID 1, as in a container. It would then adopt orphaned processes, but it
+    /// reaps only its own supervisors.
     of_the_first: bool,
 }
 
@@ -106,7 +110,7 @@ struct Run {
     directory: String,
     orphan_grace: Duration,
     may_stay: bool,
-    /// When what is left is killed, or killed again; `None` while nobody told it to stop.
+    /// When the remaining processes are killed next, or `None` if the run is not being stopped.
     kill_at: Option<Instant>,
     killed_since: Option<Instant>,
 }
@@ -115,7 +119,7 @@ impl Keeper {
     async fn tell(&mut self, reports: Vec<Report>) {
         for report in reports {
             if let Some(line) = &mut self.line {
-                // Whoever is gone is noticed by the next hearing.
+                // If the TaskTracker has exited, the next receive detects that.
                 let _ = line.say(&report, &[]).await;
             }
         }
@@ -157,7 +161,7 @@ impl Keeper {
         vec![Report::Began(main.as_raw_nonzero().get())]
     }
 
-    /// Takes the end of whoever ended, the main process among them.
+    /// Reaps all children that have exited, which may include the main process.
     fn reap(&mut self) -> Vec<Report> {
         let mut main_status = None;
         let alone = loop {
@@ -169,7 +173,7 @@ impl Keeper {
                 }
                 Ok(None) => break false,
                 Err(Errno::INTR) => {}
-                // There is no child, and so nobody below.
+                // There are no children left, and therefore no descendants.
                 Err(_) => break true,
             }
         };
@@ -196,7 +200,8 @@ impl Keeper {
         let living = self.living();
         let Some(run) = &mut self.run else { return Vec::new() };
         let kill_at = Instant::now() + grace;
-        // Asked once: what their own handlers start is left to do its work. A second order can only shorten the grace.
+        // Send SIGTERM only once, so that processes started by signal handlers can finish their cleanup. A
+        // second stop request can only shorten the grace period.
         if run.kill_at.is_none() && !grace.is_zero() {
             family::signal(&living, Signal::TERM);
         }
@@ -204,7 +209,7 @@ impl Keeper {
         Vec::new()
     }
 
-    /// The TaskTracker is gone: what runs would be run again by another one.
+    /// Handles the TaskTracker's exit by stopping the run, because another TaskTracker will run it again.
     fn orphaned(&mut self) -> Vec<Report> {
         self.line = None;
         let Some(run) = &self.run else { return Vec::new() };
@@ -228,18 +233,18 @@ impl Keeper {
             run.kill_at = Some(now + KILL_AGAIN_AFTER);
             return Vec::new();
         }
-        // Somebody else has to end them. The keeper goes on waiting for it, more quietly.
+        // These processes cannot be killed from here. Keep waiting for them, but retry less often.
         run.kill_at = Some(now + KILLED_PATIENCE);
         vec![Report::Stuck(living)]
     }
 
-    /// Who lives below this process.
+    /// Returns the running descendants of this process.
     fn living(&self) -> Vec<Process> {
         let mut all = family::all();
         let below = family::below(&all, &[getpid().as_raw_nonzero().get()].into());
         all.retain(|one| below.contains(&one.pid));
         match &self.run {
-            // The system lists nothing, but there is a group.
+            // Without a process list, fall back to the process group.
             Some(run) if all.is_empty() => family::group_as_one(run.main).into_iter().collect(),
             Some(_) | None => family::named(all),
         }
@@ -258,13 +263,14 @@ mod tests {
     use crate::tasktracker::shell::processes::{Plan, Processes};
     use crate::tasktracker::shell::script::Program;
 
-    /// The role of this binary when a test needs a keeper; nothing in a run of the tests.
+    /// The entry point when a test starts this binary as a supervisor. It does nothing in a normal test run.
+    /// Its name must equal `ROLE`.
     #[test]
     fn keep_a_run() {
         keep_if_told();
     }
 
-    /// A script with a lock that lasts as long as anything that it started.
+    /// A script whose processes all hold a file lock, so the lock is free only after all have exited.
     struct Script {
         directory: tempfile::TempDir,
         keepers: Arc<Keepers>,
@@ -275,7 +281,7 @@ mod tests {
             Script { directory: tempfile::tempdir().unwrap(), keepers: Arc::default() }
         }
 
-        /// Runs it until it has said something.
+        /// Starts the script and waits for its first output.
         async fn begin(&self, script: &str) -> Processes {
             let lock = self.directory.path().join("alive");
             let script = format!("exec 9>{}; flock 9; {script}", lock.display());
@@ -308,7 +314,7 @@ mod tests {
         }
     }
 
-    /// It has left its group and its parents, and wiped its environment.
+    /// A daemon that leaves its process group and its parent and clears its environment.
     const DAEMON: &str = "(env -i setsid sh -c 'trap \"\" TERM; echo begun; sleep 1000' &)";
 
     #[tokio::test]
@@ -350,7 +356,7 @@ mod tests {
     async fn when_the_keeper_is_killed_its_run_can_still_be_stopped() {
         let script = Script::new();
         let mut processes = script.begin(&format!("{DAEMON}; kill -9 $PPID; sleep 1000")).await;
-        assert_eq!(processes.ended().await.unwrap(), None, "nobody can tell how it ends");
+        assert_eq!(processes.ended().await.unwrap(), None, "the exit status is unknown");
         assert!(!script.is_over());
         assert!(processes.stop(Duration::from_millis(100)).await.is_empty() && script.is_over());
     }
@@ -364,6 +370,6 @@ mod tests {
             assert!(processes.left().await.is_empty());
             processes.let_go();
         }
-        assert_eq!(script.keepers.idle(), 2, "the first one, and one that was ready for a second run");
+        assert_eq!(script.keepers.idle(), 2, "the reused supervisor and one spare");
     }
 }

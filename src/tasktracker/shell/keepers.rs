@@ -1,5 +1,5 @@
-//! The keepers that a TaskTracker has: each serves one run at a time, and one always waits for the next, so that no run waits
-//! for a keeper to start.
+//! The pool of a TaskTracker's supervisor processes. Each serves one run at a time. One spare is always
+//! started in advance, so that a run does not wait for a supervisor to start.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -12,7 +12,7 @@ use tokio::process::Command;
 use super::keeper::{NAME, ROLE};
 use super::line::{Line, Report};
 
-/// Idle ones beyond this end: each is a process of some MiB.
+/// The maximum number of idle supervisors. Further ones exit, because each uses several MiB.
 const IDLE_MAX: usize = 16;
 
 #[derive(Debug, Default)]
@@ -23,22 +23,24 @@ pub(super) struct Keepers {
 #[derive(Debug)]
 struct Idle {
     line: Line,
-    /// It was heard once.
+    /// Whether the supervisor's `Ready` report has been received.
     is_ready: bool,
 }
 
 impl Keepers {
-    /// Starts the first one before there is a run.
+    /// Starts a spare supervisor.
     pub(super) fn prepare(&self) {
         match start() {
             Ok(keeper) => self.idle.lock().push(keeper),
             Err(error) => {
-                tracing::warn!(%error, "no keeper can be started: what jobs start may outlive a kill")
+                tracing::warn!(%error, "cannot start a job supervisor; job processes may survive if the tasktracker \
+                 is killed")
             }
         }
     }
 
-    /// `None` if this system lets none do its work: runs go on without.
+    /// Takes a supervisor from the pool. Returns `None` if supervisors do not work on this system, in which
+    /// case the run proceeds without one.
     pub(super) async fn take(&self) -> Option<Line> {
         loop {
             let waiting = self.idle.lock().pop();
@@ -49,7 +51,7 @@ impl Keepers {
             if !is_ready {
                 return line.hear::<Report>().await.map(|_ready| line);
             }
-            // One that was killed while it had nothing to do is no loss.
+            // Skip a supervisor that was killed while it was idle.
             if line.is_open() {
                 return Some(line);
             }
@@ -61,7 +63,7 @@ impl Keepers {
         self.idle.lock().len()
     }
 
-    /// Gives back one whose run is over with all that belonged to it.
+    /// Returns a supervisor to the pool after all processes of its run have exited.
     pub(super) fn give_back(&self, line: Line) {
         let mut idle = self.idle.lock();
         if idle.len() < IDLE_MAX {
@@ -72,11 +74,12 @@ impl Keepers {
 
 fn start() -> io::Result<Idle> {
     let (ours, theirs) = UnixStream::pair()?;
-    // This very binary, also when the file was replaced since. In a group of its own, so that Ctrl-C is not for it.
+    // `/proc/self/exe` is the running binary, even if its file has been replaced. A separate process group
+    // shields the supervisor from Ctrl-C.
     let mut command = Command::new("/proc/self/exe");
     command.arg0(NAME).arg(ROLE).process_group(0);
     command.stdin(Stdio::from(OwnedFd::from(theirs))).stdout(Stdio::null()).stderr(Stdio::null());
-    // The runtime takes its end when it comes.
+    // Tokio reaps the child when it exits.
     command.spawn()?;
     Ok(Idle { line: Line::new(ours)?, is_ready: false })
 }

@@ -1,7 +1,8 @@
-//! What the runs of an earlier process of this TaskTracker left running when it was killed together with its keepers.
+//! Stops job processes that survived when an earlier process of this TaskTracker was killed together with its
+//! supervisors.
 //!
-//! The cluster takes those runs back as soon as the TaskTracker is here again, so they have to be over before it says hello.
-//! What runs that had ended left behind on purpose is not touched.
+//! The cluster reclaims those runs as soon as the TaskTracker reconnects, so their processes must exit before
+//! it sends its hello. Background processes of runs that had already ended are left alone.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,14 +10,14 @@ use std::time::Duration;
 use super::family::{Family, names};
 use super::mark;
 
-/// As little as what is cut off gets.
+/// The same short grace period that executions get when the TaskTracker is cut off.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Stops what an earlier process of `identity` left running on this machine.
+/// Stops the job processes that an earlier process of `identity` left running on this host.
 pub(in crate::tasktracker) async fn stop_leftovers(identity: &str) {
     let identity = identity.to_owned();
     let look = tokio::task::spawn_blocking(move || mark::left_by_the_dead(&identity));
-    let directories: Vec<PathBuf> = look.await.expect("a look does not panic");
+    let directories: Vec<PathBuf> = look.await.expect("the scan does not panic");
     if directories.is_empty() {
         return;
     }
@@ -25,13 +26,13 @@ pub(in crate::tasktracker) async fn stop_leftovers(identity: &str) {
     if !left.is_empty() {
         tracing::warn!(
             left = names(&left),
-            "stopping what an earlier process of this tasktracker left running"
+            "stopping job processes left by an earlier process of this tasktracker"
         );
     }
     let stuck = family.stop(GRACE).await;
     if stuck.is_empty() {
         directories.iter().for_each(|directory| mark::remove(directory));
     } else {
-        tracing::error!(stuck = names(&stuck), "cannot be killed: it may run beside what is run again");
+        tracing::error!(stuck = names(&stuck), "cannot kill leftover job processes; they may run concurrently with the next execution");
     }
 }

@@ -1,8 +1,8 @@
-//! What a TaskTracker and a keeper tell each other, over a pair of sockets that only these two have: the end of one is the
-//! end of the line, however it ended.
+//! The channel between a TaskTracker and a supervisor. It is a private Unix socket pair, so it closes when
+//! either process exits for any reason.
 //!
-//! A message is JSON behind its length. The files of a run, its stdin, stdout and stderr, travel beside the message that
-//! begins it. Both ends are the same binary, so the words may change with it.
+//! Messages are length-prefixed JSON. A run's stdin, stdout and stderr are passed as file descriptors with
+//! its start message. Both ends run the same binary, so the format need not be stable.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -23,57 +23,60 @@ use tokio::net::UnixStream;
 
 use super::family::Process;
 
-/// stdin, stdout, stderr.
+/// The number of file descriptors of a run: stdin, stdout and stderr.
 const FILES: usize = 3;
-/// More than a run's arguments and environment may have.
+/// The maximum message size, which exceeds the limit for a run's arguments and environment.
 const MESSAGE_BYTES_MAX: usize = 4 << 20;
 
-/// What a TaskTracker orders.
+/// A request from the TaskTracker to a supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
     Run(Box<Begin>),
-    /// Who is left of the run? Answered by [`Report::Left`], or not at all once [`Report::Gone`] was told.
+    /// Lists the run's remaining processes. The response is [`SupervisorReport::Remaining`]; there is none
+    /// after [`SupervisorReport::AllExited`].
     Look,
-    /// Ask all to stop, and kill what is left after the grace; answered by [`Report::Gone`] or [`Report::Stuck`].
+    /// Sends SIGTERM to all processes and SIGKILL after the grace period. The response is
+    /// [`SupervisorReport::AllExited`] or [`SupervisorReport::Stuck`].
     Stop {
         grace: Duration,
     },
 }
 
-/// A run.
+/// The parameters for starting a run.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Begin {
     pub(super) program: String,
     pub(super) arguments: Vec<String>,
     pub(super) environment: Vec<(String, String)>,
-    /// The run's mark, to be removed if the TaskTracker cannot do it any more.
+    /// The run's marker directory, which the supervisor removes if the TaskTracker has exited.
     pub(super) directory: String,
-    /// How long what runs has between TERM and KILL when the TaskTracker is gone.
+    /// The time between SIGTERM and SIGKILL if the TaskTracker has exited.
     pub(super) orphan_grace: Duration,
-    /// Whether what the main process leaves behind may stay.
+    /// Whether background processes may keep running after the main process exits.
     pub(super) may_stay: bool,
-    /// The umask for the run, if the keeper may have inherited another one.
+    /// The umask for the run, if the supervisor may have inherited a different one.
     pub(super) umask: Option<u32>,
 }
 
-/// What a keeper reports.
+/// A message from a supervisor to the TaskTracker.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Report {
-    /// The first word of a keeper that can do its work.
+    /// The first message of a supervisor that started successfully.
     Ready,
-    /// The main process runs; it heads a process group.
+    /// The main process started with this pid and leads its own process group.
     Began(i32),
-    /// The system did not start it, with its error's number.
+    /// The main process failed to start with this OS error number.
     NotBegun(i32),
-    /// The main process ended with this status, and with it the run if nothing else is left.
+    /// The main process exited with this status. If `alone` is true, no other process remains and the run has
+    /// ended.
     Ended {
         status: i32,
         alone: bool,
     },
     Left(Vec<Process>),
-    /// Nothing is left of the run: the keeper takes the next one.
+    /// All processes of the run have exited, so the supervisor can take the next run.
     Gone,
-    /// These cannot be killed.
+    /// These processes cannot be killed.
     Stuck(Vec<Process>),
 }
 
@@ -82,27 +85,27 @@ pub(super) struct Line {
     socket: UnixStream,
     heard: Vec<u8>,
     files: VecDeque<OwnedFd>,
-    /// A message was begun and not finished: what is said after it would not be understood.
+    /// Whether a message was only partly sent, which would corrupt the framing of later messages.
     broken: bool,
 }
 
 impl Line {
     /// # Errors
-    /// Outside of a runtime, or if the system refuses.
+    /// Fails outside a Tokio runtime or if the socket cannot be configured.
     pub(super) fn new(socket: PlainStream) -> io::Result<Line> {
         socket.set_nonblocking(true)?;
         let socket = UnixStream::from_std(socket)?;
         Ok(Line { socket, heard: Vec::new(), files: VecDeque::new(), broken: false })
     }
 
-    /// Whether the other end is there, as far as is known now.
+    /// Returns whether the other end is still connected, as far as can be determined without waiting.
     pub(super) fn is_open(&mut self) -> bool {
         let nothing_new = |error: &io::Error| error.kind() == io::ErrorKind::WouldBlock;
         !self.broken && self.heard.is_empty() && self.receive().is_err_and(|error| nothing_new(&error))
     }
 
     /// # Errors
-    /// If the other end is gone.
+    /// Fails if the other end has closed the socket.
     pub(super) async fn say(&mut self, message: &impl Serialize, files: &[OwnedFd]) -> io::Result<()> {
         if std::mem::replace(&mut self.broken, true) {
             return Err(io::ErrorKind::BrokenPipe.into());
@@ -125,7 +128,8 @@ impl Line {
         Ok(())
     }
 
-    /// The next message; `None` once the other end is gone. Nothing is lost if it is not waited for to the end.
+    /// Receives the next message, or `None` after the other end has closed the socket. This method is cancel
+    /// safe.
     pub(super) async fn hear<T: DeserializeOwned>(&mut self) -> Option<T> {
         loop {
             if let Some(message) = self.message() {
@@ -141,7 +145,7 @@ impl Line {
         }
     }
 
-    /// The files of the run that was heard last.
+    /// Takes the file descriptors that arrived with the last start message.
     pub(super) fn files(&mut self) -> Option<[OwnedFd; FILES]> {
         self.files.drain(..).collect::<Vec<_>>().try_into().ok()
     }
@@ -199,7 +203,7 @@ mod tests {
         drop((files, writer));
         let mut rest = Vec::new();
         std::fs::File::from(reader).read_to_end(&mut rest).unwrap();
-        assert_eq!(rest, b"", "it is the pipe whose other end is closed");
+        assert_eq!(rest, b"", "the received descriptor is the pipe whose write end is closed");
         drop(one);
         assert_eq!(other.hear::<u32>().await, None);
         assert!(!other.is_open());

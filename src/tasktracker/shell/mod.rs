@@ -1,11 +1,12 @@
-//! Runs a command for each job: `/bin/sh -c`, the payload on stdin or as the script itself, what the job learns in the
-//! environment.
+//! The shell runner, which runs a command with `/bin/sh -c` for each job. The payload is either the command's
+//! stdin or the script itself, and the job's metadata is in the environment.
 //!
-//! Each line of output becomes a biz log line, and stdout is the result. A run that is stopped ends when all that it started is
-//! gone (`processes`), also what left its process group; the built-in agent has keepers that see to it even when the agent
-//! is killed (`keeper`). A run that ends by itself ends with its main process: what that left in the background may
-//! stay unless the runner is told otherwise, and is named in the job log. In the group of the main process it is killed when it
-//! keeps the output open.
+//! Each output line becomes a business log line, and stdout is the result. A stopped run ends only after all
+//! its processes have exited, including those that left its process group (see `processes`). The built-in
+//! agent uses supervisors to ensure this even if the agent is killed (see `keeper`).
+//!
+//! A run that is not stopped ends with its main process. Its background processes are named in the job log
+//! and keep running by default. Those in the main process group are killed if they keep the output open.
 
 mod family;
 #[cfg(target_os = "linux")]
@@ -43,21 +44,24 @@ use processes::{Plan, Processes};
 use run::Run;
 use script::Program;
 
-/// No keepers here.
+/// Supervisors exist only on Linux.
 #[cfg(not(target_os = "linux"))]
 type Keepers = std::convert::Infallible;
 
-/// Between TERM and KILL.
+/// The default time between SIGTERM and SIGKILL.
 const GRACE_DEFAULT: Duration = Duration::from_secs(5);
-/// The same when the TaskTracker itself is gone, since the cluster will soon run it elsewhere.
+/// The maximum time between SIGTERM and SIGKILL after the TaskTracker has died. It is short because the
+/// cluster will soon run the job elsewhere.
 const ORPHAN_GRACE_MAX: Duration = Duration::from_secs(1);
 
-/// What an exit code means; a code that is in no list is EXECUTE_EXCEPTION.
+/// Maps exit codes to outcomes. A code that is in none of the lists is `EXECUTE_EXCEPTION`.
 #[derive(Clone, Debug)]
 pub struct ExitCodes {
+    /// The codes for `EXECUTE_SUCCESS`. The default is 0.
     pub success: Vec<i32>,
-    /// EXECUTE_LATER; 75 is EX_TEMPFAIL of sysexits.h.
+    /// The codes for `EXECUTE_LATER`. The default is 75, which is `EX_TEMPFAIL` in sysexits.h.
     pub later: Vec<i32>,
+    /// The codes for `EXECUTE_FAILED`. There are none by default.
     pub failed: Vec<i32>,
 }
 
@@ -67,14 +71,14 @@ impl Default for ExitCodes {
     }
 }
 
-/// What becomes of processes that a command has started and that run on when it ends by itself.
+/// How to treat background processes that are still running when a command exits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Background {
-    /// They may stay.
+    /// They keep running. This is the default.
     #[default]
     Stay,
-    /// They are stopped before the run ends, as if the run were stopped.
+    /// They are stopped before the run ends, with SIGTERM and then SIGKILL.
     Stop,
 }
 
@@ -84,25 +88,25 @@ enum Script {
     Payload,
 }
 
-/// The shell runner.
+/// A runner that executes a shell command or script for each job.
 #[derive(Clone, Debug)]
 pub struct ShellRunner {
     script: Script,
     exit_codes: ExitCodes,
     grace: Duration,
     background: Background,
-    /// `None` in programs that cannot be their own keepers.
+    /// `None` in programs whose binary cannot act as a supervisor.
     keepers: Option<Arc<Keepers>>,
 }
 
 impl ShellRunner {
-    /// Runs the same command for every job, the payload on its stdin.
+    /// Creates a runner that executes the same command for every job, with the payload on stdin.
     pub fn command(command: impl Into<String>) -> ShellRunner {
         ShellRunner::of(Script::Command(command.into()))
     }
 
-    /// Runs the payload as a script, by the interpreter that its first line names: whoever may submit to the node group may
-    /// run anything here.
+    /// Creates a runner that executes the payload as a script, with the interpreter from its `#!` line or
+    /// `/bin/sh`. Anyone who can submit jobs to the node group can then run arbitrary code on this host.
     pub fn script_from_payload() -> ShellRunner {
         ShellRunner::of(Script::Payload)
     }
@@ -118,24 +122,26 @@ impl ShellRunner {
         self
     }
 
-    /// How long a stopped command has between TERM and KILL.
+    /// Sets the time between SIGTERM and SIGKILL when a command is stopped. The default is 5 seconds.
     #[must_use]
     pub fn grace(mut self, grace: Duration) -> ShellRunner {
         self.grace = grace;
         self
     }
 
-    /// What becomes of what a command leaves running when it ends by itself.
+    /// Sets how to treat background processes that are still running when a command exits. The default is
+    /// [`Background::Stay`].
     #[must_use]
     pub fn background(mut self, background: Background) -> ShellRunner {
         self.background = background;
         self
     }
 
-    /// Has this binary keep its runs, so that nothing of them outlives a kill of this process. Only for a binary whose `main`
-    /// begins with [`keep_if_told`], inside of a runtime.
+    /// Runs commands under supervisors, so that their processes do not survive if this process is killed. The
+    /// binary's `main` must call [`run_supervisor_if_requested`] first, and this method must be called inside
+    /// a Tokio runtime.
     #[must_use]
-    #[cfg_attr(not(target_os = "linux"), expect(unused_mut, reason = "keepers are for Linux"))]
+    #[cfg_attr(not(target_os = "linux"), expect(unused_mut, reason = "supervisors exist only on Linux"))]
     pub(crate) fn kept(mut self) -> ShellRunner {
         #[cfg(target_os = "linux")]
         {
@@ -180,7 +186,7 @@ impl ShellRunner {
         let Some(code) = status.and_then(|status| status.code()) else {
             let what = match status {
                 Some(status) => format!("killed by signal {}", status.signal().unwrap_or_default()),
-                None => "the process that kept it was killed, so what it had started was stopped".into(),
+                None => "the job's supervisor process was killed, so the job's processes were stopped".into(),
             };
             let stopped = context
                 .is_cancelled()
@@ -328,7 +334,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let fifo = directory.path().join("alive");
         let (context, journal, _) = context();
-        // The lock is held as long as anything of the group lives.
+        // The lock is held as long as any process of the group is running.
         let script = format!("exec 9>{0}; flock 9; echo begun; sleep 1000 & sleep 1000", fifo.display());
         let runner = ShellRunner::script_from_payload();
         let running = tokio::spawn(async move { runner.run(context, Bytes::from(script)).await });
@@ -339,19 +345,19 @@ mod tests {
         assert!(free.success());
     }
 
-    /// Runs a script that says when it has begun, stops it, and tells how it ended and how long that took.
+    /// Runs a script, stops it after its first output, and returns the error and the time that stopping took.
     async fn stopped(script: &str, grace: Duration) -> (String, Duration) {
         let (context, journal, stop) = context();
         let (runner, script) = (ShellRunner::script_from_payload().grace(grace), script.to_owned());
         let running = tokio::spawn(async move { runner.run(context, script.into()).await });
         journal.written().await;
-        let told = tokio::time::Instant::now();
+        let stop_requested_at = tokio::time::Instant::now();
         stop.give(StopCause::TimedOut);
         let error = running.await.expect("no panic").expect_err("it was stopped");
-        (format!("{error:#}"), told.elapsed())
+        (format!("{error:#}"), stop_requested_at.elapsed())
     }
 
-    /// A lock that is held as long as anything of a script lives that has it open as 9.
+    /// A file lock that is held as long as any process of a script has descriptor 9 open.
     struct Alive(tempfile::TempDir);
 
     impl Alive {
@@ -373,7 +379,7 @@ mod tests {
     #[tokio::test]
     async fn a_stopped_run_ends_when_all_that_it_started_is_gone() {
         let alive = Alive::new();
-        // The shell itself ends at once.
+        // The outer shell exits immediately on SIGTERM.
         let slow = "sh -c 'trap \"sleep 0.2; exit\" TERM; echo begun; while :; do sleep 0.01; done' & wait";
         let (error, took) = stopped(&format!("{}; {slow}", alive.lock()), Duration::from_secs(60)).await;
         assert_eq!(error, "killed by signal 15: cancelled");
@@ -426,7 +432,7 @@ mod tests {
         );
         let told = lines("sleep 1009 & echo done").await;
         assert!(told.iter().any(|line| {
-            line.starts_with("killed in the background, since it kept the output open: sleep 1009")
+            line.starts_with("killed background processes that kept the output open: sleep 1009")
         }));
     }
 }

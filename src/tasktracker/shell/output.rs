@@ -1,4 +1,4 @@
-//! What a command says: each line goes into the job log, and an excerpt of all of it is kept.
+//! Captures a command's output. Each line goes to the job log, and an excerpt of each stream is kept.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -12,10 +12,10 @@ use crate::domain::{BizLogLevel, limits};
 use crate::tasktracker::BizLogger;
 use crate::tasktracker::excerpt::{Excerpt, whole};
 
-/// A longer line is told as several.
+/// Longer lines are split into several log lines.
 const LINE_BYTES_MAX: usize = 4 << 10;
 
-/// Our ends of a command's stdin, stdout and stderr.
+/// The TaskTracker's ends of a command's stdin, stdout and stderr pipes.
 #[derive(Debug)]
 pub(super) struct Streams {
     stdin: pipe::Sender,
@@ -23,7 +23,7 @@ pub(super) struct Streams {
     stderr: pipe::Receiver,
 }
 
-/// All that a command said on each stream, or an excerpt.
+/// A command's stdout and stderr, truncated if they are too long.
 #[derive(Debug)]
 pub(super) struct Said {
     pub(super) stdout: Excerpt,
@@ -38,7 +38,7 @@ impl Said {
 }
 
 impl Streams {
-    /// With the other ends, for the command.
+    /// Opens the pipes and also returns the command's ends of them.
     pub(super) fn open() -> io::Result<(Streams, [OwnedFd; 3])> {
         let (stdin, our_stdin) = io::pipe()?;
         let (our_stdout, stdout) = io::pipe()?;
@@ -51,29 +51,29 @@ impl Streams {
         Ok((streams, [stdin.into(), stdout.into(), stderr.into()]))
     }
 
-    /// Waits until something is said, and lets the streams go.
+    /// Waits for the first byte on stdout and then closes the pipes.
     #[cfg(all(test, target_os = "linux"))]
     pub(super) async fn first_output(mut self) {
         let mut byte = [0];
-        self.stdout.read_exact(&mut byte).await.expect("it says something");
+        self.stdout.read_exact(&mut byte).await.expect("the script writes to stdout");
     }
 
-    /// Writes the input and reads until nobody has the output open any more.
+    /// Writes the input and reads the output until all processes have closed it.
     pub(super) async fn follow(self, input: &[u8], logger: &BizLogger, said: &mut Said) {
         let Streams { mut stdin, stdout, stderr } = self;
         let feed = async {
-            // A command that does not read its input is no fault.
+            // A command need not read its input, so a write error is ignored.
             let _ = stdin.write_all(input).await;
             drop(stdin);
         };
         let out = gather(stdout, logger, BizLogLevel::Info, &mut said.stdout);
         let err = gather(stderr, logger, BizLogLevel::Warn, &mut said.stderr);
-        // Errors come first: a flood of output may leave no room for them in the job log.
+        // Read stderr first, because a flood on stdout could leave no room for it in the job log.
         tokio::join!(biased; err, out, feed);
     }
 }
 
-/// The output that is being followed while other things are waited for.
+/// Keeps reading a command's output while the caller waits for something else.
 pub(super) struct Following<'a, F> {
     following: Pin<&'a mut F>,
     closed: bool,
@@ -89,12 +89,12 @@ impl<'a, F: Future<Output = ()>> Following<'a, F> {
         loop {
             tokio::select! {
                 () = &mut self.following, if !self.closed => self.closed = true,
-                told = &mut other => return told,
+                result = &mut other => return result,
             }
         }
     }
 
-    /// Whether the output ends within this time.
+    /// Returns whether the output is closed within `timeout`.
     pub(super) async fn ends_within(&mut self, patience: Duration) -> bool {
         self.closed = self.closed || tokio::time::timeout(patience, &mut self.following).await.is_ok();
         self.closed
@@ -105,7 +105,7 @@ async fn gather(mut stream: pipe::Receiver, logger: &BizLogger, level: BizLogLev
     let (mut line, mut buffer) = (Vec::new(), vec![0; 8 << 10]);
     while let Ok(read @ 1..) = stream.read(&mut buffer).await {
         kept.add(&buffer[..read]);
-        // What the other stream said before this is read, and told, first.
+        // Yield, so that earlier output on the other stream is read and logged first.
         tokio::task::yield_now().await;
         line.extend_from_slice(&buffer[..read]);
         let mut told = 0;
@@ -121,7 +121,8 @@ async fn gather(mut stream: pipe::Receiver, logger: &BizLogger, level: BizLogLev
     }
 }
 
-/// How much of this can be told now: a line with its end, or as many whole characters as a line may have.
+/// Returns the length of the next line to log: a complete line with its newline, or as many whole characters
+/// as fit in a log line.
 fn line_length(said: &[u8]) -> Option<usize> {
     let end = said.iter().take(LINE_BYTES_MAX + 1).position(|byte| *byte == b'\n');
     let part = || (said.len() > LINE_BYTES_MAX).then(|| whole(&said[..LINE_BYTES_MAX]));

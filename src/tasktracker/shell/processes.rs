@@ -1,8 +1,8 @@
-//! A run's processes, with a keeper or without one: begun, waited for, stopped.
+//! Starts, awaits and stops the processes of a run, with or without a supervisor.
 //!
-//! Without a keeper they are this process's own children: in programs that use the SDK, whose binary knows no such role, and
-//! on systems other than Linux. When a keeper is killed, what it kept is found by the run's mark and stopped, since nobody
-//! could tell any more how it ends.
+//! Without a supervisor, they are children of this process. That is the case on systems other than Linux and
+//! in programs that use the SDK, whose binary cannot act as a supervisor. If a supervisor is killed, the exit
+//! status is lost, so the run's processes are found by their marker and stopped.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -21,14 +21,14 @@ use super::line::{Begin, Line, Order, Report};
 use super::mark::Mark;
 use super::script::Program;
 
-/// How a run is to be.
+/// The parameters for starting a run.
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) program: Program,
     /// The identity of the TaskTracker.
     pub(super) tasktracker: String,
     pub(super) environment: Vec<(String, String)>,
-    /// stdin, stdout, stderr.
+    /// The command's stdin, stdout and stderr.
     pub(super) files: [OwnedFd; 3],
     pub(super) orphan_grace: Duration,
     pub(super) may_stay: bool,
@@ -39,18 +39,18 @@ enum By {
     #[cfg(target_os = "linux")]
     Keeper(Line, Arc<Keepers>),
     Us(Child),
-    /// Its keeper was killed.
+    /// The supervisor was killed.
     Nobody,
 }
 
-/// What is heard of a run.
+/// An event about the processes of a run.
 enum News {
     Ended,
-    /// Nothing is left.
+    /// All processes have exited.
     Gone,
     Left(Vec<Process>),
     Stuck(Vec<Process>),
-    /// Nobody tells anything.
+    /// No further events will arrive.
     Silence,
 }
 
@@ -58,16 +58,17 @@ enum News {
 pub(super) struct Processes {
     by: By,
     family: Family,
-    /// How the main process ended.
+    /// The exit status of the main process.
     status: Option<ExitStatus>,
     gone: bool,
-    /// Ends with the run.
+    /// Removes the marker directory when the run ends.
     _mark: Mark,
 }
 
 impl Processes {
     /// # Errors
-    /// If the program cannot be started; with a keeper, [`Processes::ended`] tells that.
+    /// Fails if the program cannot be started. With a supervisor, [`Processes::wait_for_main`] returns that
+    /// error instead.
     pub(super) async fn begin(plan: Plan, keepers: Option<&Arc<Keepers>>) -> io::Result<Processes> {
         let mark = Mark::make(&plan.tasktracker);
         let Program { program, mut arguments, script } = plan.program;
@@ -112,16 +113,18 @@ impl Processes {
         self.family.group
     }
 
-    /// Waits for the end of the main process; `None` if nobody can tell it any more: then stop what is left.
+    /// Waits for the main process to exit. Returns `None` if its status is lost, in which case the caller
+    /// must stop the remaining processes.
     ///
     /// # Errors
-    /// If it did not begin.
+    /// Fails if the program could not be started.
     pub(super) async fn ended(&mut self) -> io::Result<Option<ExitStatus>> {
         while self.status.is_none() && !matches!(self.hear().await?, News::Silence) {}
         Ok(self.status)
     }
 
-    /// Who is left after the end of the main process. Without a keeper, only what is in its group is noticed.
+    /// Returns the processes that remain after the main process has exited. Without a supervisor, they are
+    /// detected only if the main process group is not empty.
     pub(super) async fn left(&mut self) -> Vec<Process> {
         #[cfg(target_os = "linux")]
         if let By::Keeper(line, _) = &mut self.by
@@ -141,8 +144,8 @@ impl Processes {
         if self.gone || !group_lives { Vec::new() } else { self.family.look().await }
     }
 
-    /// Asks all that the run started to stop, waits until it is gone, and kills what is left after the grace. Returns what
-    /// cannot be killed.
+    /// Sends SIGTERM to all processes of the run, waits for them to exit, and sends SIGKILL after the grace
+    /// period. Returns the processes that cannot be killed.
     pub(super) async fn stop(&mut self, grace: Duration) -> Vec<Process> {
         #[cfg(target_os = "linux")]
         if let By::Keeper(line, _) = &mut self.by
@@ -170,20 +173,20 @@ impl Processes {
         stuck
     }
 
-    /// How the main process ended, as far as that is known.
+    /// Returns the exit status of the main process, if it is known.
     pub(super) fn status(&self) -> Option<ExitStatus> {
         self.status
     }
 
-    /// Kills what can be killed without waiting for anything.
+    /// Kills the main process group without waiting.
     pub(super) fn kill_group(&self) {
         if let Some(group) = self.group().filter(|_| !self.gone) {
-            // It may be over already.
+            // The group may have exited already.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }
 
-    /// The run is over; what is left of it may stay.
+    /// Ends the run and leaves any remaining processes running. The supervisor is reused if none remain.
     pub(super) fn let_go(self) {
         #[cfg(target_os = "linux")]
         if let By::Keeper(line, keepers) = self.by

@@ -1,4 +1,4 @@
-//! One run of a command, from its beginning until it is over with all that belongs to it.
+//! Drives one run of a command until it has ended and its remaining processes are handled.
 
 use std::io;
 use std::process::ExitStatus;
@@ -14,13 +14,13 @@ use crate::tasktracker::{BizLogger, JobContext};
 
 /// How long the output may stay open after the command has ended.
 const OUTPUT_PATIENCE: Duration = Duration::from_secs(1);
-/// Who ends within this time after the command has ended with it: it was not left behind.
+/// A process that exits within this time after the command does not count as a background process.
 const TOGETHER: Duration = Duration::from_millis(50);
 
-/// Dropped, it kills what it started, and its execution ends only after that is gone.
+/// A running command. Dropping it kills its processes, and the execution ends only after they have exited.
 #[derive(Debug)]
 pub(super) struct Run {
-    /// `None` when it is over.
+    /// `None` after the run has ended.
     processes: Option<Processes>,
     context: JobContext,
     logger: BizLogger,
@@ -32,17 +32,18 @@ impl Run {
         Run { processes: Some(processes), context, logger }
     }
 
-    /// How the main process ended; `None` if its keeper was killed and nobody can tell.
+    /// Waits for the run to end and returns the exit status of the main process, or `None` if its supervisor
+    /// was killed.
     ///
     /// # Errors
-    /// If it did not begin.
+    /// Fails if the program could not be started.
     pub(super) async fn until_its_end<F: Future<Output = ()>>(
         mut self,
         mut output: Following<'_, F>,
         grace: Duration,
         background: Background,
     ) -> io::Result<Option<ExitStatus>> {
-        let processes = self.processes.as_mut().expect("it is not over");
+        let processes = self.processes.as_mut().expect("the run has not ended");
         let ended = async {
             tokio::select! {
                 ended = processes.ended() => ended,
@@ -59,17 +60,17 @@ impl Run {
             output.during(processes.stop(grace)).await
         };
         if !stuck.is_empty() {
-            self.logger.error(format_args!("cannot be killed and goes on: {}", names(&stuck)));
+            self.logger.error(format_args!("cannot kill these processes, which keep running: {}", names(&stuck)));
         }
         output.ends_within(OUTPUT_PATIENCE).await;
-        let processes = self.processes.take().expect("it is not over");
+        let processes = self.processes.take().expect("the run has not ended");
         let status = processes.status();
         processes.let_go();
         Ok(status)
     }
 }
 
-/// Kills what keeps the output open: nobody would read what it says.
+/// Kills the main process group if it keeps the output open, because that output would not be read.
 async fn close(processes: &mut Processes, logger: &BizLogger) {
     let group = processes.group().map(|group| group.as_raw_nonzero().get());
     let mut holders = processes.left().await;
@@ -77,13 +78,13 @@ async fn close(processes: &mut Processes, logger: &BizLogger) {
     if !holders.is_empty() {
         processes.kill_group();
         logger.warn(format_args!(
-            "killed in the background, since it kept the output open: {}",
+            "killed background processes that kept the output open: {}",
             names(&holders)
         ));
     }
 }
 
-/// Lets what was left in the background stay, or stops it; returns what cannot be killed.
+/// Leaves or stops the background processes, according to `background`. Returns those that cannot be killed.
 async fn see_off(
     processes: &mut Processes,
     logger: &BizLogger,

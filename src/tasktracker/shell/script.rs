@@ -1,22 +1,23 @@
-//! What a payload says is to be run: its interpreter, as its first line names it, and the script as that expects it.
+//! Turns a script payload into a program to run, using the interpreter in its `#!` line or `/bin/sh` if it
+//! has none.
 //!
-//! Files from Windows come with a byte order mark, as UTF-16 or with CR LF at the ends of lines, none of which an interpreter
-//! of this system takes. A script without a first line of its own is for `/bin/sh`.
+//! Scripts from Windows may have a byte order mark, UTF-16 encoding or CR LF line endings. Unix interpreters
+//! accept none of these, so they are converted.
 
 use std::borrow::Cow;
 
 use crate::tasktracker::{JobError, JobResult};
 
-/// The longest script for `/bin/sh -c`: Linux takes no argument of more than 128 KiB.
+/// The maximum length of a script for `/bin/sh -c`. Linux limits an argument to 128 KiB.
 const ARGUMENT_BYTES_MAX: usize = 120_000;
 const SHELL: &str = "/bin/sh";
 
-/// What to start.
+/// A program to start, with its arguments.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Program {
     pub(super) program: String,
     pub(super) arguments: Vec<String>,
-    /// To be a file, whose path is the last argument.
+    /// A script that is written to a file, whose path becomes the last argument.
     pub(super) script: Option<Vec<u8>>,
 }
 
@@ -26,7 +27,7 @@ impl Program {
     }
 
     /// # Errors
-    /// If it is no text, or too long for a shell.
+    /// Fails if the payload is not text or is too long for `/bin/sh -c`.
     pub(super) fn payload(payload: &[u8]) -> JobResult<Program> {
         let script = unix_lines(&decoded(payload)?).into_owned();
         match interpreter(&script) {
@@ -34,7 +35,7 @@ impl Program {
                 Ok(Program { program, arguments: argument.into_iter().collect(), script: Some(script) })
             }
             Some(_) | None if script.len() > ARGUMENT_BYTES_MAX => Err(JobError::fail(format!(
-                "the script has {} bytes; at most {ARGUMENT_BYTES_MAX}",
+                "the script has {} bytes; at most {ARGUMENT_BYTES_MAX} are allowed",
                 script.len()
             ))),
             Some(_) | None => {
@@ -49,7 +50,7 @@ fn no_text() -> anyhow::Error {
     JobError::fail("the script is not text")
 }
 
-/// Without its byte order mark, and from UTF-16 if it says so.
+/// Removes a byte order mark and converts from UTF-16 if the mark indicates it.
 fn decoded(payload: &[u8]) -> JobResult<Cow<'_, [u8]>> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = bytes.chunks(2).map(|pair| unit([pair[0], pair.get(1).copied().unwrap_or(0)]));
@@ -65,7 +66,8 @@ fn decoded(payload: &[u8]) -> JobResult<Cow<'_, [u8]>> {
     if script.contains(&0) { Err(no_text()) } else { Ok(script) }
 }
 
-/// With LF at the ends of lines, if most have CR LF. A few in a script of LF are its own: part of what it prints.
+/// Converts CR LF to LF if most lines end in CR LF. A few in an otherwise LF script are kept, because they
+/// are probably data that the script prints.
 fn unix_lines(script: &[u8]) -> Cow<'_, [u8]> {
     let lines = script.iter().filter(|byte| **byte == b'\n').count();
     let of_windows = script.windows(2).filter(|two| two == b"\r\n").count();
@@ -76,7 +78,7 @@ fn unix_lines(script: &[u8]) -> Cow<'_, [u8]> {
     (0..script.len()).filter(|at| !is_end(*at)).map(|at| script[at]).collect::<Vec<u8>>().into()
 }
 
-/// What `#!` names, read as Linux does: all after the program is one argument.
+/// Parses the `#!` line as Linux does: everything after the program is a single argument.
 fn interpreter(script: &[u8]) -> Option<(String, Option<String>)> {
     let line = script.strip_prefix(b"#!")?.split(|byte| *byte == b'\n').next()?;
     let line = std::str::from_utf8(line).ok()?.trim();
@@ -120,7 +122,7 @@ mod tests {
         assert_eq!(of(format!("\u{feff}{windows}")), expected);
         assert_eq!(of(utf16(&windows)), expected);
         let own = "printf 'GET / HTTP/1.1\r\n'\necho\n";
-        assert_eq!(of(own).1[1], own, "one that prints CR LF keeps it");
+        assert_eq!(of(own).1[1], own, "a script that prints CR LF is unchanged");
     }
 
     #[test]

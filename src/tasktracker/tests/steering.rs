@@ -1,4 +1,5 @@
-//! What is asked of a TaskTracker while it runs: slots, a busy machine, its HTTP endpoint.
+//! Tests the control of a running TaskTracker: concurrency changes, resource thresholds and the HTTP
+//! endpoint.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use crate::link::Token;
 use crate::process::MachineInfo;
 use crate::tls::tests::Authority;
 
-/// A TaskTracker that is attached, its session, and its handle.
+/// Starts a TaskTracker, completes its handshake, and returns it with its session and handle.
 async fn attached(
     node: &mut FakeNode,
     tune: impl FnOnce(TaskTrackerBuilder) -> TaskTrackerBuilder,
@@ -41,7 +42,7 @@ async fn its_own_number_of_slots_is_told_and_interrupts_nothing() {
     let (tracker, mut session, handle) = attached(&mut node, |builder| builder).await;
     session.push(1, 1, "one").await;
     session.push(2, 1, "two").await;
-    // Lines of both tell that both run.
+    // Wait until both jobs are running.
     while handle.state().await.expect("it runs").running.len() < 2 {
         tokio::task::yield_now().await;
     }
@@ -59,7 +60,7 @@ async fn its_own_number_of_slots_is_told_and_interrupts_nothing() {
     tracker.release.add_permits(2);
     session.result().await;
     let wrong = handle.set_slots(0).await.expect_err("it is out of bounds").to_string();
-    assert_eq!(wrong, "slots: is 0; 1 to 4096");
+    assert_eq!(wrong, "slots: is 0; must be between 1 and 4096");
     tracker.running.abort();
 }
 
@@ -94,11 +95,11 @@ async fn a_busy_machine_pauses_the_pull_and_what_runs_goes_on() {
     assert_eq!(no_lines(&mut session).await, pull(0));
     let state = handle.state().await.expect("it runs");
     assert_eq!(state.paused.as_deref(), Some("memory is 95.0%, over 90%"));
-    assert_eq!(state.running.len(), 1, "what runs goes on");
+    assert_eq!(state.running.len(), 1, "running jobs continue");
     session.push(2, 1, "two").await;
     let returned = no_lines(&mut session).await;
     let expected = pb::Returned { executions: vec![2 << 20], reason: pb::ReturnReason::NoSlot.into() };
-    assert_eq!(returned, ToCluster::Returned(expected), "what was under way is given back");
+    assert_eq!(returned, ToCluster::Returned(expected), "a job that was already pushed is returned");
     busy.store(false, Ordering::Relaxed);
     assert_eq!(no_lines(&mut session).await, pull(1));
     assert_eq!(handle.state().await.expect("it runs").paused, None);
@@ -107,12 +108,12 @@ async fn a_busy_machine_pauses_the_pull_and_what_runs_goes_on() {
     tracker.running.abort();
 }
 
-/// Status line and body.
+/// Sends an HTTP request and returns the status line and the body.
 async fn ask(address: SocketAddr, method: &str, path: &str, form: &str) -> (String, String) {
     ask_as(address, method, path, form, "host: w1").await
 }
 
-/// The same with other headers.
+/// Like [`request`], but with custom headers.
 async fn ask_as(
     address: SocketAddr,
     method: &str,
@@ -125,15 +126,15 @@ async fn ask_as(
     let head =
         format!("{method} {path} HTTP/1.1\r\n{headers}\r\nconnection: close\r\ncontent-length: {length}");
     let kind = "content-type: application/x-www-form-urlencoded";
-    socket.write_all(format!("{head}\r\n{kind}\r\n\r\n{form}").as_bytes()).await.expect("it takes bytes");
+    socket.write_all(format!("{head}\r\n{kind}\r\n\r\n{form}").as_bytes()).await.expect("the request is written");
     let mut answer = String::new();
-    socket.read_to_string(&mut answer).await.expect("it answers");
+    socket.read_to_string(&mut answer).await.expect("the endpoint responds");
     let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
     let status = head.lines().next().unwrap_or_default().trim_start_matches("HTTP/1.1 ");
     (status.to_owned(), body.trim_end().to_owned())
 }
 
-/// A TaskTracker that runs one job, and the address of its endpoint.
+/// Starts a TaskTracker with one running job and an HTTP endpoint.
 async fn serving(node: &mut FakeNode) -> (Tracker, FakeSession, SocketAddr, CancellationToken) {
     serving_at(node, Port::plain()).await
 }
@@ -182,7 +183,7 @@ async fn the_http_endpoint_tells_what_runs_and_terminates_it() {
     assert_eq!(get("/jobs/1.0/terminate").await.0, "405 Method Not Allowed");
     let (gone, why) = ask(address, "POST", "/jobs/9.0/terminate", "").await;
     assert_eq!(gone, "404 Not Found");
-    assert_eq!(why, r#"{"message":"9.0 does not run here","reason":"RUN_NOT_FOUND"}"#);
+    assert_eq!(why, r#"{"message":"9.0 is not running on this tasktracker","reason":"RUN_NOT_FOUND"}"#);
     let told = ask(address, "POST", "/jobs/1.0/terminate", "reason=by+ann").await;
     assert_eq!(told, ("202 Accepted".into(), r#"{"told_to_stop":1}"#.into()));
     let result = session.result().await;
@@ -208,9 +209,10 @@ async fn ltss_commands_answer_in_ltss_form() {
     let absent = get("/w1/job_terminate_cmd?jobId=77.0").await;
     assert_eq!(absent.0, "200 OK");
     assert!(absent.1.contains(r#""code":"RUN_NOT_FOUND""#), "{}", absent.1);
-    assert_eq!(get("/w1/job_add_cmd").await.0, "400 Bad Request", "that is a JobTracker's");
+    assert_eq!(get("/w1/job_add_cmd").await.0, "400 Bad Request", "only a JobTracker has this command");
     assert!(get("/w2/status_check_cmd").await.1.contains("not \\\"w2\\\""));
-    // One byte too many: all of it is read, so the answer is not lost with the connection.
+    // The body is one byte too large. The server still reads all of it, so the response is not lost to a
+    // connection reset.
     let large = "x".repeat((64 << 10) + 1);
     assert_eq!(ask(address, "POST", "/w1/job_terminate_cmd", &large).await.0, "413 Payload Too Large");
     let told = ask(address, "POST", "/w1/job_terminate_cmd", "jobId=1.0").await;
@@ -239,17 +241,17 @@ async fn a_forwarded_request_needs_the_token_to_stop_a_job() {
 async fn an_endpoint_with_a_certificate_speaks_tls_to_those_who_trust_it() {
     let mut node = FakeNode::start().await;
     let authority = Authority::new();
-    let ca = authority.trusted().ca.expect("it has one");
+    let ca = authority.trusted().ca.expect("the CA file exists");
     let port = Port::of_http_1(Mode::Allow, &authority.files(&["127.0.0.1"]), Arc::default());
     let (tracker, _session, address, over) = serving_at(&mut node, port.expect("the files fit")).await;
-    let url: reqwest::Url = format!("https://{address}/healthz").parse().expect("it is one");
+    let url: reqwest::Url = format!("https://{address}/healthz").parse().expect("the URL is valid");
     let get = async |trust: Trust| {
         let client = http_client::client(&url, &trust, Proxies::Never).expect("it can be read").build();
-        client.expect("it is right").get(url.clone()).send().await?.text().await
+        client.expect("the client settings are valid").get(url.clone()).send().await?.text().await
     };
-    assert_eq!(get(Trust::File(ca)).await.expect("it answers"), "ok\n");
-    assert!(get(Trust::File(http_client::testing::ca_file())).await.is_err(), "another authority");
-    assert_eq!(ask(address, "GET", "/healthz", "").await.0, "200 OK", "it takes plain text too");
+    assert_eq!(get(Trust::File(ca)).await.expect("the endpoint responds"), "ok\n");
+    assert!(get(Trust::File(http_client::testing::ca_file())).await.is_err(), "a different CA is not trusted");
+    assert_eq!(ask(address, "GET", "/healthz", "").await.0, "200 OK", "plain text is accepted too");
     over.cancel();
     tracker.running.abort();
 }
@@ -277,7 +279,7 @@ async fn a_web_page_of_somebody_else_terminates_nothing() {
         assert_eq!(status, "403 Forbidden", "{method} {path} {headers}");
         assert!(why.starts_with("refused: "), "{why}");
     }
-    // A person who looks at it in a browser sees it.
+    // A user who opens the URL directly in a browser is allowed.
     assert_eq!(ask_as(address, "GET", "/healthz", "", &plain).await.0, "200 OK");
     assert!(ask(address, "GET", "/jobs", "").await.1.contains(r#""execution_id":"1.0""#), "it runs on");
     for path in ["/", "/nothing", "/v1/status", "/jobs/1.0/x"] {
@@ -299,11 +301,11 @@ async fn a_port_that_is_taken_ends_it_before_it_begins() {
     let error = error.expect_err("it is taken").to_string();
     assert!(error.starts_with(&format!("cannot serve http at {address}")), "{error}");
     let wrong = builder().http("somewhere").run_until(std::future::pending()).await;
-    assert!(wrong.expect_err("it is wrong").to_string().starts_with("http: \"somewhere\""));
+    assert!(wrong.expect_err("it is wrong").to_string().starts_with("the address is invalid"));
     let without_files = builder().http("0").http_tls(Mode::Require, "no.pem", "no.key");
     let wrong = without_files.run_until(std::future::pending()).await;
-    assert!(wrong.expect_err("it is wrong").to_string().starts_with("http_tls: no.pem: "));
+    assert!(wrong.expect_err("it is wrong").to_string().starts_with("the files are missing"));
     let thresholds = Thresholds { memory_percent: Some(0.9), ..Thresholds::default() };
     let wrong = builder().thresholds(thresholds).run_until(std::future::pending()).await;
-    assert_eq!(wrong.expect_err("it is wrong").to_string(), "memory_percent: is 0.9; 1 to 100");
+    assert_eq!(wrong.expect_err("it is wrong").to_string(), "memory_percent: is 0.9; must be between 1 and 100");
 }
