@@ -301,11 +301,11 @@ async fn a_port_that_is_taken_ends_it_before_it_begins() {
     let error = error.expect_err("it is taken").to_string();
     assert!(error.starts_with(&format!("cannot serve http at {address}")), "{error}");
     let wrong = builder().http("somewhere").run_until(std::future::pending()).await;
-    assert!(wrong.expect_err("it is wrong").to_string().starts_with("the address is invalid"));
+    assert!(wrong.expect_err("the address is invalid").to_string().starts_with("http: \"somewhere\""));
     let without_files = builder().http("0").http_tls(Mode::Require, "no.pem", "no.key");
     let wrong = without_files.run_until(std::future::pending()).await;
-    assert!(wrong.expect_err("it is wrong").to_string().starts_with("the files are missing"));
+    assert!(wrong.expect_err("the files are missing").to_string().starts_with("http_tls: no.pem: "));
     let thresholds = Thresholds { memory_percent: Some(0.9), ..Thresholds::default() };
     let wrong = builder().thresholds(thresholds).run_until(std::future::pending()).await;
-    assert_eq!(wrong.expect_err("it is wrong").to_string(), "memory_percent: is 0.9; must be between 1 and 100");
+    assert_eq!(wrong.expect_err("the threshold is invalid").to_string(), "memory_percent: is 0.9; must be between 1 and 100");
 }
