@@ -1,7 +1,9 @@
-//! The failure of a call as both sides know it: a reason, a sentence, and whether anything may have been done.
+//! The RPC error type that servers and clients share: a reason, a message, and whether the call may have been
+//! applied.
 //!
-//! A server turns a fault into a status, a client turns the status back. A status that no JobTracker made (a broken
-//! connection, a proxy) becomes the nearest reason, and its outcome counts as unknown.
+//! A server converts an `RpcError` into a gRPC status, and a client converts the status back. A status that
+//! did not come from a JobTracker (a broken connection, a proxy) is mapped to the closest reason, and its
+//! outcome counts as unknown.
 
 use std::error::Error as _;
 use std::fmt;
@@ -14,57 +16,59 @@ use tonic_types::{ErrorDetails, StatusExt};
 use super::{Reason, cut, pb};
 use crate::domain::{FieldError, redact_tokens};
 
-/// The domain of every ErrorInfo.
+/// The `domain` of every `google.rpc.ErrorInfo` that Raftsman returns.
 pub const ERROR_DOMAIN: &str = "raftsman";
-/// The key in an ErrorInfo's metadata that says whether the same call may be made again as it is: `true` or `false`.
+/// The ErrorInfo metadata key that specifies whether the call may be retried unchanged: `true` or `false`.
 pub const RETRYABLE: &str = "retryable";
-/// The trailer that tells a definite failure.
+/// The trailer that marks a failed call as definitely not applied.
 pub const OUTCOME_TRAILER: &str = "x-raftsman-outcome";
-/// Its only value: the command was not, and will not be, proposed.
+/// The only value of [`OUTCOME_TRAILER`]: the command was not, and will not be, proposed.
 pub const NOT_APPLIED: &str = "not-applied";
-/// The trailer of a call that was refused in the log, where nothing was changed: the index of its entry.
+/// The trailer that carries the log index of a command that the state machine rejected without changing
+/// anything.
 pub const LOG_INDEX_TRAILER: &str = "x-raftsman-log-index";
 
-/// An error is copied several times on its way out, so its size must not grow with that of the request.
+/// An error is copied several times before it is sent, so its size must not grow with the size of the
+/// request.
 const VIOLATIONS_MAX: usize = 100;
 const PROBLEM_BYTES_MAX: usize = 4096;
 
-/// Whether a mutating call that failed may have been done.
+/// Whether a failed mutating call may have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Certainty {
-    /// It was not and will not be done.
+    /// The call was not and will not be applied.
     NotApplied,
-    /// It may have been done, or may yet be.
+    /// The call may have been applied, or may be applied later.
     Unknown,
 }
 
-/// The failure of a call.
+/// The error of a failed RPC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     pub reason: Reason,
-    /// A lower-case fragment.
+    /// A human-readable description that starts in lower case.
     pub message: String,
-    /// Every field that is wrong.
+    /// One entry for each invalid field.
     pub violations: Vec<FieldError>,
-    /// When to call again.
+    /// How long to wait before a retry.
     pub retry_after: Option<Duration>,
     pub certainty: Certainty,
 }
 
 impl Fault {
-    /// A fault of a call that was surely never proposed.
+    /// Creates the error of a call that was definitely never proposed.
     pub fn not_applied(reason: Reason, message: impl Into<String>) -> Fault {
         let certainty = Certainty::NotApplied;
         let message = redact_tokens(&message.into()).into_owned();
         Fault { reason, message, violations: Vec::new(), retry_after: None, certainty }
     }
 
-    /// A fault of a call that may have been done.
+    /// Creates the error of a call that may have been applied.
     pub fn unknown(reason: Reason, message: impl Into<String>) -> Fault {
         Fault { certainty: Certainty::Unknown, ..Fault::not_applied(reason, message) }
     }
 
-    /// A request with wrong fields: refused before anything was done.
+    /// Creates the error of a request that was rejected for its invalid fields before anything was applied.
     pub fn wrong_fields(mut violations: Vec<FieldError>) -> Fault {
         violations.truncate(VIOLATIONS_MAX);
         for violation in &mut violations {
@@ -80,7 +84,7 @@ impl Fault {
         self
     }
 
-    /// The same for one element of a batch.
+    /// Converts the error into the form that reports the rejection of one element of a batch.
     pub fn into_refusal(self) -> pb::Refusal {
         let violation =
             |wrong: FieldError| pb::FieldViolation { field: wrong.field.into(), problem: wrong.problem };
@@ -144,12 +148,12 @@ impl From<Status> for Fault {
     }
 }
 
-/// Whether a status was made on this side because the connection failed, so that another connection is needed.
+/// Whether the status was created locally because the connection failed, so that the caller must reconnect.
 pub fn is_connection_lost(status: &Status) -> bool {
     status.source().is_some()
 }
 
-/// The reason of a status that no JobTracker of this version made.
+/// Chooses a reason for a status that does not carry one that this version knows.
 fn nearest(status: &Status) -> Reason {
     if is_connection_lost(status) {
         return Reason::NoJobTracker;
@@ -158,7 +162,7 @@ fn nearest(status: &Status) -> Reason {
         Code::InvalidArgument => Reason::InvalidArgument,
         Code::OutOfRange => Reason::RequestTooLarge,
         Code::Unimplemented => Reason::Unsupported,
-        // A server that honours grpc-timeout cancels.
+        // A server that honours `grpc-timeout` returns `Cancelled` when the timeout expires.
         Code::DeadlineExceeded | Code::Cancelled => Reason::DeadlineExceeded,
         Code::ResourceExhausted => Reason::Busy,
         Code::Unavailable | Code::Unknown | Code::Aborted => Reason::NoJobTracker,
@@ -196,7 +200,7 @@ mod tests {
     fn a_client_without_our_table_is_told_whether_it_may_call_again() {
         for reason in Reason::ALL {
             let details = Status::from(Fault::unknown(*reason, "x")).get_error_details();
-            let info = details.error_info().expect("there is one").clone();
+            let info = details.error_info().expect("the status has an ErrorInfo").clone();
             assert_eq!(info.metadata[RETRYABLE], reason.is_retryable().to_string(), "{reason}");
         }
     }

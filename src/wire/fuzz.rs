@@ -1,37 +1,37 @@
-//! The public protocol's requests as domain values, from any bytes.
+//! Fuzz targets for the conversion of public protocol requests into domain values.
 
 use prost::Message;
 
 use super::{parse_id, parse_job, parse_result, pb, result_to_wire};
 use crate::domain::{ExecutionId, JobId, JobSpec, Millis, RunId, SecretParams, SessionId, Timestamp};
 
-/// A job: refused with reasons, or as right as its domain demands, and the same after a second journey.
+/// Checks that a job is either rejected with violations, or is valid and survives a round trip.
 pub(crate) fn job(data: &[u8]) {
     let Ok(job) = pb::Job::decode(data) else { return };
     let now = Timestamp::from_millis(1_900_000_000_000);
     match parse_job(job, now) {
-        Err(violations) => assert!(!violations.is_empty(), "refused without a reason"),
+        Err(violations) => assert!(!violations.is_empty(), "the job was rejected without a violation"),
         Ok(spec) => {
-            assert_eq!(spec.check(), Ok(()), "what was let in is right");
+            assert_eq!(spec.check(), Ok(()), "an accepted job must be valid");
             let spec = JobSpec { secret_params: SecretParams::default(), ..spec };
-            assert_eq!(parse_job(pb::Job::from(spec.clone()), now), Ok(spec), "there and back");
+            assert_eq!(parse_job(pb::Job::from(spec.clone()), now), Ok(spec), "the job must survive a round trip");
         }
     }
 }
 
-/// What a TaskTracker reports of an execution.
+/// Checks that an execution result is either rejected with violations or survives a round trip.
 pub(crate) fn result(data: &[u8]) {
     let Ok(result) = pb::ExecutionResult::decode(data) else { return };
     match parse_result(result) {
-        Err(violations) => assert!(!violations.is_empty(), "refused without a reason"),
+        Err(violations) => assert!(!violations.is_empty(), "the result was rejected without a violation"),
         Ok((execution, outcome)) => {
             let again = parse_result(result_to_wire(execution, outcome.clone()));
-            assert_eq!(again, Ok((execution, outcome)), "there and back");
+            assert_eq!(again, Ok((execution, outcome)), "the result must survive a round trip");
         }
     }
 }
 
-/// Ids, times and spans as people and pages write them.
+/// Parses the input as each kind of id, as a timestamp and as a duration.
 pub(crate) fn words(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     again::<JobId>(text);
@@ -43,12 +43,12 @@ pub(crate) fn words(data: &[u8]) {
     let _ = parse_id::<JobId>("job_id", text);
 }
 
-/// What is read prints as something that is read as the same.
+/// Checks that a parsed value prints as a text that parses to the same value.
 fn again<T: std::str::FromStr<Err: std::fmt::Debug> + ToString + PartialEq + std::fmt::Debug>(text: &str) {
     let Ok(value) = text.parse::<T>() else { return };
     let printed = value.to_string();
     assert_eq!(
-        printed.parse::<T>().expect("what was printed is read"),
+        printed.parse::<T>().expect("a printed value can be parsed"),
         value,
         "{text:?} printed {printed:?}"
     );

@@ -1,6 +1,7 @@
-//! Makes the generated Rust from the protos, without protoc, and says when what is checked in is stale.
+//! Generates Rust from the protos without protoc, and fails when the checked-in code is stale.
 //!
-//! `UPDATE_EXPECT=1 cargo test --lib wire::generate` rewrites it. Servers are compiled only where they are used.
+//! `UPDATE_EXPECT=1 cargo test --lib wire::generate` regenerates the code. The generated servers are compiled
+//! only for tests and with the `node` feature.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -12,7 +13,7 @@ fn here(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
-/// The protos of one package, sorted, relative to `proto/`; none if the package does not exist.
+/// Returns the sorted paths of one package's proto files, or none if the package does not exist.
 fn protos(package: &str) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(here("proto").join(package)) else { return Vec::new() };
     let files = entries.map(|entry| entry.expect("the directory can be read").path());
@@ -22,7 +23,8 @@ fn protos(package: &str) -> Vec<PathBuf> {
     protos
 }
 
-/// What is not in `package` is taken from where it was generated already.
+/// Generates one package. Other packages refer to the public types in `wire::pb` instead of generating them
+/// again.
 fn generate(package: &str, protos: &[PathBuf], into: &Path) {
     let mut builder = tonic_prost_build::configure();
     if package != PUBLIC {
@@ -35,17 +37,17 @@ fn generate(package: &str, protos: &[PathBuf], into: &Path) {
         .emit_rerun_if_changed(false)
         .out_dir(into)
         .compile_fds(compiler(protos).file_descriptor_set())
-        .expect("valid protos make valid Rust");
+        .expect("valid protos generate valid Rust");
     let file = into.join(format!("{package}.rs"));
     let made = fs::read_to_string(&file).expect("the package was generated");
-    fs::write(&file, without_types(&made)).expect("it can be written again");
+    fs::write(&file, without_types(&made)).expect("the generated file is writable");
 }
 
-/// Has calls of one message and one answer go through `wire::unary`.
+/// Rewrites the generated code so that unary calls go through the type-erased `wire::unary`.
 fn without_types(made: &str) -> String {
     const ASK: &str = "self.inner.unary(req, path, codec)";
     const METHOD: &str = "let method = ";
-    // One call stands behind each codec.
+    // Each codec declaration is followed by exactly one call.
     let mut calls = made.split("let codec = tonic_prost::ProstCodec::default();");
     let mut out = calls.next().unwrap_or_default().to_owned();
     for call in calls {
@@ -53,8 +55,8 @@ fn without_types(made: &str) -> String {
             out.truncate(out.trim_end().len());
             out += &call.replacen(ASK, "crate::wire::unary::ask(&mut self.inner, req, path)", 1);
         } else if call.contains("grpc.unary(method, req)") {
-            let method = out.split_off(out.rfind(METHOD).expect("it answers by a method") + METHOD.len());
-            let (method, space) = method.split_once(';').expect("it is a statement");
+            let method = out.split_off(out.rfind(METHOD).expect("a unary handler declares its method") + METHOD.len());
+            let (method, space) = method.split_once(';').expect("the declaration ends with a semicolon");
             out += &format!(
                 "crate::wire::unary::Method::new({method});{space}let codec = crate::wire::unary::Untyped;{call}"
             );
@@ -95,7 +97,7 @@ fn assert_fresh(file: &str, made: &[u8]) {
     assert!(checked_in == made, "{file} is stale: run UPDATE_EXPECT=1 cargo test --lib wire::generate");
 }
 
-/// Generators for other languages ask for them in each file.
+/// Code generators for other languages need these options in every file.
 #[test]
 fn every_proto_says_where_its_go_and_java_belong() {
     for proto in protos("raftsman/v1") {
@@ -120,7 +122,7 @@ fn the_generated_peer_protocol_is_fresh() {
     check("raftsman/internal/v1", "raftsman.internal.v1");
 }
 
-/// The protocol as data, with its comments: `wire::json` reads it.
+/// The descriptors include the comments of the protos. `wire::json` reads them at run time.
 #[test]
 fn the_generated_descriptors_are_fresh() {
     let made = compiler(&protos("raftsman/v1")).encode_file_descriptor_set();

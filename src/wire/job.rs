@@ -1,7 +1,8 @@
-//! A job on its way in: the one place where what a submitter wrote becomes a [`JobSpec`], or a list of what is wrong.
+//! Converts a submitted job into a [`JobSpec`] and back. This is the only place where a submitted job is
+//! parsed.
 //!
-//! All violations are collected, named by their paths on the wire. Only the text of a cron expression is left to the
-//! calendar, which the SDK does not have.
+//! All violations are collected and named by their field paths in the protocol. Only the syntax of a cron
+//! expression is checked later, because the SDK does not include the calendar.
 
 use super::words::{octet_stream, read_enum};
 use super::{duration, pb, read_duration, read_timestamp, timestamp};
@@ -12,29 +13,30 @@ use crate::domain::{
     TraceContext,
 };
 
-/// What stands for an exponential backoff's cap when none is given: an hour.
+/// The default cap of an exponential backoff: one hour.
 const BACKOFF_CAP_DEFAULT: Millis = Millis::from_secs(3600);
 
-/// Checks and converts a submitted job; `received_at` is the receiver's clock, which a relative trigger counts from.
+/// Validates and converts a submitted job. A relative trigger counts from `received_at`, the time on the
+/// receiver's clock.
 ///
 /// # Errors
-/// One violation for each field that is wrong, named as the wire names it.
+/// One violation for each invalid field, named by its path in the protocol.
 pub fn parse_job(job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<FieldError>> {
     let mut wrong = Violations(Vec::new());
     let content_type =
         if job.content_type.is_empty() { Ok(octet_stream()) } else { ContentType::new(job.content_type) };
-    let stand_in = "stand-in for a refused name";
+    let stand_in = "placeholder for an invalid name";
     let submit_node_group = Some(job.submit_node_group).filter(|group| !group.is_empty());
     let submit_node_group = submit_node_group.map(|group| {
         let read =
             NodeGroup::new(group).map_err(|wrong| FieldError { field: "submit_node_group".into(), ..wrong });
-        wrong.or(read, || NodeGroup::new(stand_in).expect("within the limits"))
+        wrong.or(read, || NodeGroup::new(stand_in).expect("the placeholder is a valid name"))
     });
     let spec = JobSpec {
-        task_id: wrong.or(TaskId::new(job.task_id), || TaskId::new(stand_in).expect("within the limits")),
+        task_id: wrong.or(TaskId::new(job.task_id), || TaskId::new(stand_in).expect("the placeholder is a valid name")),
         node_group: wrong
-            .or(NodeGroup::new(job.node_group), || NodeGroup::new(stand_in).expect("within the limits")),
-        kind: wrong.or(Kind::new(job.kind), || Kind::new(stand_in).expect("within the limits")),
+            .or(NodeGroup::new(job.node_group), || NodeGroup::new(stand_in).expect("the placeholder is a valid name")),
+        kind: wrong.or(Kind::new(job.kind), || Kind::new(stand_in).expect("the placeholder is a valid name")),
         content_type: wrong.or(content_type, octet_stream),
         payload: job.payload,
         params: job.params,
@@ -58,7 +60,8 @@ pub fn parse_job(job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<Fi
     if wrong.0.is_empty() { Ok(spec) } else { Err(wrong.0) }
 }
 
-/// What was found wrong so far; a wrong field is replaced by a right one, so that the rest can still be checked.
+/// The violations found so far. An invalid field is replaced by a valid placeholder, so that validation can
+/// continue.
 struct Violations(Vec<FieldError>);
 
 impl Violations {
@@ -84,7 +87,7 @@ impl Violations {
     }
 }
 
-/// The domain names a backoff's fields without saying which backoff it is.
+/// Translates the domain's names for backoff fields into protocol paths, which include the kind of backoff.
 fn as_the_wire_names_it(violation: FieldError) -> FieldError {
     let field = match violation.field.as_ref() {
         "retry.delay" => "retry.fixed",
@@ -125,7 +128,7 @@ fn repeat_schedule(repeat: pb::RepeatSchedule, wrong: &mut Violations) -> Repeat
     let count = match repeat.count {
         None | Some(-1) => None,
         Some(count) => u64::try_from(count).ok().or_else(|| {
-            wrong.add("repeat.count", format!("is {count}; at least 1, or -1 for unlimited"));
+            wrong.add("repeat.count", format!("is {count}; must be at least 1, or -1 for unlimited"));
             None
         }),
     };
@@ -138,7 +141,7 @@ fn repeat_schedule(repeat: pb::RepeatSchedule, wrong: &mut Violations) -> Repeat
 
 fn retry_policy(retry: pb::RetryPolicy, wrong: &mut Violations) -> RetryPolicy {
     let retries_max = u32::try_from(retry.retries_max).unwrap_or_else(|_| {
-        wrong.add("retry.retries_max", format!("is {}; 0 to 10000", retry.retries_max));
+        wrong.add("retry.retries_max", format!("is {}; must be between 0 and 10000", retry.retries_max));
         0
     });
     let backoff = match retry.backoff {
@@ -156,7 +159,7 @@ fn exponential_backoff(exponential: pb::ExponentialBackoff, wrong: &mut Violatio
         wrong.add("retry.exponential.initial", "is missing; give at least 1ms");
     }
     let jitter_percent = u8::try_from(exponential.jitter_percent).unwrap_or_else(|_| {
-        wrong.add("retry.exponential.jitter_percent", format!("is {}; 0 to 100", exponential.jitter_percent));
+        wrong.add("retry.exponential.jitter_percent", format!("is {}; must be between 0 and 100", exponential.jitter_percent));
         0
     });
     let initial = wrong.span("retry.exponential.initial", exponential.initial).unwrap_or(Millis::new(1));
@@ -174,7 +177,7 @@ fn misfire(misfire: Option<pb::MisfirePolicy>, wrong: &mut Violations) -> Misfir
         Some(pb::misfire_policy::Policy::CatchUp(n)) => match u32::try_from(n) {
             Ok(n) => MisfirePolicy::CatchUp(n),
             Err(_) => {
-                wrong.add("misfire.catch_up", format!("is {n}; 1 to 1000"));
+                wrong.add("misfire.catch_up", format!("is {n}; must be between 1 and 1000"));
                 MisfirePolicy::Skip
             }
         },
@@ -186,7 +189,7 @@ fn on_conflict(number: i32, wrong: &mut Violations) -> OnConflict {
     word.to_domain().unwrap_or(OnConflict::Ignore)
 }
 
-/// For whoever looks at it, and so without its secrets.
+/// Converts a job for display, so its secret params are omitted.
 impl From<JobSpec> for pb::Job {
     fn from(spec: JobSpec) -> pb::Job {
         pb::Job {
@@ -332,7 +335,7 @@ mod tests {
     fn a_relative_trigger_counts_from_the_receivers_clock() {
         let delay = prost_types::Duration { seconds: 5, nanos: 1_999_999 };
         let job = pb::Job { schedule: Some(pb::job::Schedule::TriggerDelay(delay)), ..least() };
-        let spec = parse_job(job, NOW).expect("is right");
+        let spec = parse_job(job, NOW).expect("the job is valid");
         assert_eq!(spec.schedule, Schedule::TriggerTime(NOW + Millis::new(5001)));
     }
 
@@ -358,18 +361,18 @@ mod tests {
             ..Default::default()
         };
         let wrong: Vec<String> =
-            parse_job(job, NOW).expect_err("all of it").iter().map(ToString::to_string).collect();
+            parse_job(job, NOW).expect_err("the job is invalid").iter().map(ToString::to_string).collect();
         expect_test::expect![[r#"
             task_id: contains '\n'; only printable characters are allowed
             node_group: is empty; give 1 to 64 printable characters
             kind: has 65 characters; at most 64 are allowed
-            repeat.count: is -7; at least 1, or -1 for unlimited
-            retry.retries_max: is -1; 0 to 10000
-            retry.exponential.jitter_percent: is -3; 0 to 100
-            retry.exponential.initial: is negative; give a span of zero or more
-            run_timeout: is negative; give a span of zero or more
-            misfire.catch_up: is -1; 1 to 1000
-            on_conflict: is 17; this version does not know it
+            repeat.count: is -7; must be at least 1, or -1 for unlimited
+            retry.retries_max: is -1; must be between 0 and 10000
+            retry.exponential.jitter_percent: is -3; must be between 0 and 100
+            retry.exponential.initial: is negative; give a duration of zero or more
+            run_timeout: is negative; give a duration of zero or more
+            misfire.catch_up: is -1; must be between 1 and 1000
+            on_conflict: is 17, which this version does not support; use a known value or upgrade the JobTrackers
             payload: has 2097152 bytes; at most 1048576 are allowed
             repeat.interval: is 0ms; between 1ms and ten years
             submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear
@@ -381,7 +384,7 @@ mod tests {
     fn a_cron_without_an_expression_is_refused() {
         let cron = pb::CronSchedule { expression: " ".into(), dst: 99, ..Default::default() };
         let job = pb::Job { schedule: Some(pb::job::Schedule::Cron(cron)), ..least() };
-        let wrong = parse_job(job, NOW).expect_err("is wrong");
+        let wrong = parse_job(job, NOW).expect_err("the job is invalid");
         let fields: Vec<&str> = wrong.iter().map(|violation| violation.field.as_ref()).collect();
         assert_eq!(fields, ["cron.expression", "cron.dst"]);
     }

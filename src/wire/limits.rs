@@ -1,8 +1,9 @@
 //! Size and count limits of requests, checked on the encoded bytes before anything is decoded.
 //!
-//! An empty list item takes two bytes on the wire and up to several hundred in memory, so a byte limit alone does not bound
-//! memory. The limits are derived from the descriptors: a new call or list is covered without a line here. They are ceilings.
-//! Handlers have lower limits for most lists, and report those with the other invalid fields.
+//! An empty list item takes two bytes on the wire and up to several hundred in memory, so a byte limit alone
+//! does not bound memory. The limits are derived from the descriptors, so a new call or list needs no code
+//! here. They are upper bounds: handlers have lower limits for most lists, and report those with the other
+//! invalid fields.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -21,13 +22,15 @@ pub(crate) const SESSION_BYTES_MAX: usize = 64 << 20;
 /// Health checks and reflection requests hold only a name, and health checks need no token.
 const OTHER_BYTES_MAX: usize = 4 << 10;
 
-/// Jobs in one submit.
+/// The maximum number of jobs in one submit request.
 pub(crate) const JOBS_MAX: usize = 10_000;
-/// Log lines in one message, of all executions together. Several times what any SDK sends.
+/// The maximum number of log lines in one message, across all executions. It is several times the largest
+/// batch of any SDK.
 const LINES_MAX: usize = 65_536;
-/// Items of any other list of messages, and entries of a map: four times the slots of the largest TaskTracker.
+/// The maximum length of any other list of messages, and of a map: four times the highest concurrency of a
+/// TaskTracker.
 pub(super) const ENTRIES_MAX: usize = 16_384;
-/// Items of a list of numbers or strings. A TaskTracker may name 10,000 unacknowledged results.
+/// The maximum length of a list of numbers or strings. A TaskTracker may list 10,000 unacknowledged results.
 const SCALARS_MAX: usize = 65_536;
 /// No request type is recursive, which bounds the depth of every reader.
 const DEPTH_MAX: usize = 8;
@@ -138,7 +141,7 @@ fn counted_fields(message: &MessageDescriptor, counters: &mut usize, depth: usiz
 fn scan(fields: &[Field], mut bytes: &[u8], counters: &mut [usize]) -> Result<(), Fault> {
     while !fields.is_empty() && !bytes.is_empty() {
         let (number, content) = next_field(&mut bytes).map_err(|error| {
-            Fault::not_applied(Reason::InvalidArgument, format!("the request cannot be read: {error}"))
+            Fault::not_applied(Reason::InvalidArgument, format!("the request is not valid protobuf: {error}"))
         })?;
         let Some(field) = fields.iter().find(|field| field.number == number) else { continue };
         if let Some(count) = &field.count {
@@ -173,7 +176,7 @@ fn items(field: &FieldDescriptor, content: &[u8]) -> usize {
         Kind::Message(_) | Kind::String | Kind::Bytes => 1,
         Kind::Float | Kind::Fixed32 | Kind::Sfixed32 => content.len() / 4,
         Kind::Double | Kind::Fixed64 | Kind::Sfixed64 => content.len() / 8,
-        // The last byte of each varint.
+        // Counts the last byte of each varint.
         _ => content.iter().filter(|byte| **byte < 0x80).count(),
     }
 }

@@ -1,19 +1,20 @@
-//! LTS's HTTP commands as they travel: parameters of the query or of a form, and one shape of answer.
+//! The wire format of LTS's HTTP commands: query or form parameters, and one response shape.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::Value;
 
-/// Stands for the identity of whichever node answers: LTS's paths begin with one, and a script may know only an address.
+/// A wildcard for the identity of the node that receives the request. LTS's paths begin with an identity, but
+/// a script may know only an address.
 pub const ANY_IDENTITY: &str = "-";
 
-/// The answer to a command: `{success, msg, code, obj}`. What LTS left null is null.
+/// The response to a command: `{success, msg, code, obj}`. Fields that LTS leaves null are null here too.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct LtsAnswer {
     pub success: bool,
     pub msg: Option<String>,
-    /// A reason of docs/reference/errors.md where there is one.
+    /// The error reason from docs/reference/errors.md, if one applies.
     pub code: Option<String>,
     pub obj: Option<Value>,
 }
@@ -34,7 +35,8 @@ impl LtsAnswer {
     }
 }
 
-/// The parameters of a command: those of the query, then those of the form, which win. An empty one counts as missing.
+/// Merges the query and form parameters of a command. Form parameters take precedence, and an empty value
+/// counts as missing.
 pub fn lts_parameters(query: Option<&str>, form: &[u8]) -> BTreeMap<String, String> {
     let query = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
     let all = query.chain(form_urlencoded::parse(form));
@@ -58,7 +60,7 @@ mod tests {
 
     #[test]
     fn an_answer_has_ltss_four_fields() {
-        let text = |answer: &LtsAnswer| serde_json::to_string(answer).expect("it is JSON");
+        let text = |answer: &LtsAnswer| serde_json::to_string(answer).expect("the response serializes");
         let ok = LtsAnswer::success("ok").with(serde_json::json!({"x": 1}));
         assert_eq!(text(&ok), r#"{"success":true,"msg":"ok","code":null,"obj":{"x":1}}"#);
         let refused = LtsAnswer::refused("INVALID_ARGUMENT", "jobId is missing");

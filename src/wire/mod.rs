@@ -1,8 +1,8 @@
-//! What travels: the generated protobuf types, and the way between them and the domain.
+//! The wire protocol: the generated protobuf types and their conversions to and from domain types.
 //!
-//! `pb` is the public protocol, `raftsman.v1`. A request is parsed here, once, and everything below trusts it. The
-//! generated Rust is checked in; `generate.rs` says when it is stale and rewrites it. Not here: sockets and streams
-//! (`link`, `rpc`).
+//! `pb` is the public protocol, `raftsman.v1`. A request is validated once, here, and lower layers trust the
+//! result. The generated Rust is checked in; `generate.rs` detects when it is stale and regenerates it.
+//! Sockets and streams are in `link` and `rpc`.
 
 mod fault;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -33,8 +33,8 @@ pub use reason::Reason;
 pub use time::{duration, read_duration, read_timestamp, timestamp};
 pub use words::{cut, line_to_wire, parse_id, parse_result, result_to_wire};
 
-/// The largest HTTP/2 frame that is received. Each takes a write and a read of its own, and with HTTP/2's own 16 KiB a batch
-/// of jobs would need several.
+/// The maximum size of a received HTTP/2 frame. Each frame costs a write and a read, and with the default of
+/// 16 KiB a batch of jobs would need several frames.
 pub const FRAME_BYTES: u32 = 256 << 10;
 
 /// The public protocol, generated from `proto/raftsman/v1`.

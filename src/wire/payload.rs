@@ -1,4 +1,4 @@
-//! Typed payloads: a type carries its wire name, and travels as JSON.
+//! Typed payloads: a Rust type declares its job kind and is serialized as JSON.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -6,7 +6,8 @@ use serde::de::DeserializeOwned;
 /// The media type of typed payloads and results.
 pub const JSON: &str = "application/json";
 
-/// What a job carries. The kind is the type's name on the wire: it stays when the type is renamed.
+/// A job's payload. The kind identifies the type on the wire, so it stays the same when the Rust type is
+/// renamed.
 ///
 /// ```
 /// #[derive(serde::Serialize, serde::Deserialize)]
@@ -14,6 +15,6 @@ pub const JSON: &str = "application/json";
 /// impl raftsman::Payload for ShipOrder { const KIND: &'static str = "order.ship"; }
 /// ```
 pub trait Payload: Serialize + DeserializeOwned + Send + 'static {
-    /// 1 to 64 printable characters, the same on both sides.
+    /// The job kind: 1 to 64 printable characters. The JobClient and the TaskTracker must use the same kind.
     const KIND: &'static str;
 }

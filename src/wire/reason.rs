@@ -1,7 +1,8 @@
-//! Why a call was refused or failed: one enum that yields the code, both protocols' status, and what to do.
+//! The error reasons. One table defines each reason's name, gRPC code, HTTP status, exit code, meaning and
+//! fix.
 //!
-//! A reason travels as google.rpc.ErrorInfo with domain `raftsman`. Names never change and are never reused.
-//! `docs/reference/errors.md` is made from this file by its test.
+//! A reason is sent as `google.rpc.ErrorInfo` with domain `raftsman`. Names never change and are never
+//! reused. A test in this file generates `docs/reference/errors.md`.
 
 use std::fmt;
 
@@ -9,7 +10,7 @@ use tonic::Code;
 
 macro_rules! reasons {
     ($($name:ident $text:literal $code:ident $http:literal $retry:ident exit $exit:literal: $means:literal fix $fix:literal)*) => {
-        /// Why a call was refused or failed.
+        /// The reason why a call was rejected or failed.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Reason {
             $(#[doc = $means] $name,)*
@@ -34,22 +35,22 @@ macro_rules! reasons {
                 match self { $(Reason::$name => $http),* }
             }
 
-            /// Whether the same call, with the same idempotency, may be made again as it is.
+            /// Whether the call may be retried unchanged, with the same idempotency key.
             pub const fn is_retryable(self) -> bool {
                 matches!(match self { $(Reason::$name => Repeat::$retry),* }, Repeat::Again)
             }
 
-            /// What a command line tool should exit with.
+            /// The exit code for a command line tool.
             pub const fn exit_code(self) -> u8 {
                 match self { $(Reason::$name => $exit),* }
             }
 
-            /// What it means, one sentence.
+            /// A human-readable description of the cause.
             pub const fn meaning(self) -> &'static str {
                 match self { $(Reason::$name => $means),* }
             }
 
-            /// What to do about it, one sentence.
+            /// Human-readable advice on how to fix the error.
             pub const fn fix(self) -> &'static str {
                 match self { $(Reason::$name => $fix),* }
             }
@@ -64,129 +65,156 @@ enum Repeat {
 
 reasons! {
     InvalidArgument "INVALID_ARGUMENT" InvalidArgument 400 Never exit 2:
-        "A field of the request is wrong; each violation names one."
-        fix "Correct the named fields and call again."
+        "One or more fields of the request are invalid. The error lists each field and its problem."
+        fix "Correct the listed fields and send the request again."
     PageTokenInvalid "PAGE_TOKEN_INVALID" InvalidArgument 400 Never exit 2:
-        "The page token is not one that this listing gave out, or the filters changed."
-        fix "List from the first page again."
+        "The page token was not issued by this listing, or the filters changed between pages."
+        fix "Start again from the first page, and use the same filters for every page."
     RequestTooLarge "REQUEST_TOO_LARGE" OutOfRange 413 Never exit 2:
-        "The request is larger than 4 MiB or has more than 10,000 jobs."
-        fix "Send it in several smaller requests."
+        "The request exceeds a size limit, such as 4 MiB per request or 10,000 jobs per submit."
+        fix "Split it into several smaller requests."
     PathUnknown "PATH_UNKNOWN" Unimplemented 404 Never exit 1:
-        "There is nothing at this path of the HTTP API."
-        fix "Compare it with `/docs`, which lists all paths of this version."
+        "The HTTP API has no route with this path."
+        fix "Check the path against `/docs`, which lists all routes of this version."
     MethodNotAllowed "METHOD_NOT_ALLOWED" Unimplemented 405 Never exit 1:
-        "The path of the HTTP API is right, the method is not."
-        fix "Use one of the methods that the answer names."
+        "The HTTP route exists but does not support this method."
+        fix "Use one of the methods that the error lists."
     MediaTypeUnsupported "MEDIA_TYPE_UNSUPPORTED" InvalidArgument 415 Never exit 1:
-        "The HTTP API takes JSON alone, and only if the request says that it is."
+        "The request does not declare its body as JSON, which is the only format that the HTTP \
+         API accepts."
         fix "Send the header `content-type: application/json`."
     Unsupported "UNSUPPORTED" Unimplemented 501 Never exit 1:
-        "This JobTracker does not know the call or the option."
-        fix "Compare the versions of both sides; upgrade the older one."
+        "This JobTracker does not support the call or one of its options."
+        fix "Compare the versions of the client and the JobTracker, and upgrade the older one."
     Unauthenticated "UNAUTHENTICATED" Unauthenticated 401 Never exit 5:
-        "The cluster wants to know who calls, and no token, or none that counts, was shown."
-        fix "Name the file with your token: RAFTSMAN_TOKEN_FILE, or --token-file."
+        "The cluster requires authentication, and the token is missing, unknown, expired or \
+         revoked."
+        fix "Pass a file with a valid token in `RAFTSMAN_TOKEN_FILE` or `--token-file`."
     PermissionDenied "PERMISSION_DENIED" PermissionDenied 403 Never exit 5:
-        "The token is known, and may not do this."
-        fix "Ask an admin for a token with the role, or for the node group, that the answer names."
+        "The token is valid, but its role or scope does not allow this call."
+        fix "Ask an admin for a token with the role, node group or kind that the error names."
     JobNotFound "JOB_NOT_FOUND" NotFound 404 Never exit 3:
-        "No such job is known. A finished job is removed with its last run, after `finished_kept` or beyond `finished_runs_max`."
-        fix "Look for it with `raftsman job list`; `raftsman cluster limits` shows both limits."
+        "The job does not exist, is outside the token's scope, or was purged with its last \
+         run. Retention is bounded by both age and count: a finished run is purged after \
+         `finished_retention` (default: 7 days), or earlier once its node group has more than \
+         `finished_runs_max` finished runs (default: 1,000,000, which is about 17 minutes at \
+         1,000 runs per second)."
+        fix "Search for the job with `raftsman job list`. To retain history for longer, raise both \
+         limits with `raftsman cluster limits`."
     RunNotFound "RUN_NOT_FOUND" NotFound 404 Never exit 3:
-        "No such run is known. Finished runs are removed after `finished_kept` or beyond `finished_runs_max`."
-        fix "Look for it with `raftsman job runs`; `raftsman cluster limits` shows both limits."
+        "The run does not exist, is not in the state that the call requires, or was purged. A \
+         finished run is purged after `finished_retention` (default: 7 days), or earlier once \
+         its node group has more than `finished_runs_max` finished runs (default: 1,000,000)."
+        fix "List the job's runs with `raftsman job runs`. To retain history for longer, raise \
+         both limits with `raftsman cluster limits`."
     NodeNotFound "NODE_NOT_FOUND" NotFound 404 Never exit 3:
-        "No such JobTracker is a member or answers."
-        fix "Look for it with `raftsman cluster status`."
+        "The JobTracker is not a member of the cluster, or is unreachable."
+        fix "Check its name, address and health with `raftsman cluster status`."
     GroupNotFound "GROUP_NOT_FOUND" NotFound 404 Never exit 3:
-        "No such node group is known: no job was submitted to it and no TaskTracker of it was seen."
-        fix "Look for it with `raftsman group list`."
+        "The node group does not exist. A node group is created by its first job or its first \
+         TaskTracker."
+        fix "Check the name with `raftsman group list`."
     GroupInUse "GROUP_IN_USE" FailedPrecondition 412 Never exit 6:
-        "The node group has live jobs, finished runs that are kept, or TaskTrackers that are online."
-        fix "Cancel its jobs, stop its TaskTrackers, and wait until its finished runs are forgotten."
+        "The node group cannot be deleted because it has active jobs, retained finished runs \
+         or online TaskTrackers."
+        fix "Cancel its jobs, stop its TaskTrackers, and wait until its finished runs are purged."
     JobExists "JOB_EXISTS" AlreadyExists 409 Never exit 6:
-        "A live job has this task id in this node group, and the submit said REJECT."
-        fix "Cancel the live job, take another task id, or submit with IGNORE or REPLACE."
+        "An active job in this node group has the same task id, and the conflict policy is \
+         `REJECT`."
+        fix "Cancel the active job, use another task id, or submit with the policy `IGNORE` or \
+         `REPLACE`."
     RevisionConflict "REVISION_CONFLICT" Aborted 409 Never exit 6:
-        "The job has another revision than the expected one; the message names it."
-        fix "Read the job, and decide anew on what it is now."
+        "The job's revision differs from the expected revision. The error contains the current \
+         revision."
+        fix "Read the job again, and retry with its current revision if the change still applies."
     TooManyRuns "TOO_MANY_RUNS" FailedPrecondition 409 Never exit 6:
-        "So many runs of the job are live that none is added by hand."
-        fix "Wait until some of them have ended, or cancel the job."
+        "The job has reached its limit of active runs, so no further run can be started manually."
+        fix "Wait until some of its runs have finished, or cancel the job."
     IdempotencyMismatch "IDEMPOTENCY_MISMATCH" AlreadyExists 409 Never exit 6:
-        "The sequence or request id was used for another request."
-        fix "Use a new one for each new request and the old one only for a retry."
+        "The request id or sequence number was already used for a different request."
+        fix "Use a new id or sequence number for each new request, and reuse one only for a retry."
     SequenceForgotten "SEQUENCE_FORGOTTEN" FailedPrecondition 412 Never exit 6:
-        "The answer to this sequence is no longer remembered, so whether it was done is unknown; nothing was done now."
-        fix "Read the job by its task id to see what became of it."
+        "The response for this sequence number is no longer retained, so the outcome of the \
+         original request is unknown. The retry was not applied."
+        fix "Look up the job by its task id to check whether the original request was applied."
     ClientUnknown "CLIENT_UNKNOWN" FailedPrecondition 412 Never exit 6:
-        "The client session is not known or has expired."
-        fix "Open a new client session; read before repeating what may have been done."
+        "The client session is unknown or has expired."
+        fix "Open a new client session. Before you repeat a request, check whether it was already \
+         applied."
     SessionUnknown "SESSION_UNKNOWN" FailedPrecondition 412 Never exit 6:
-        "The TaskTracker's session is not known."
+        "The TaskTracker's session is unknown."
         fix "Attach again without a session id."
     StreamReplaced "STREAM_REPLACED" Aborted 409 Again exit 6:
-        "Another stream of the same TaskTracker process carries its session."
-        fix "Go on with the newest stream; if this is it, attach again."
+        "Another stream from the same TaskTracker process has taken over the session."
+        fix "Continue with the newest stream. If this was the newest one, attach again."
     TaskTrackerUnknown "TASKTRACKER_UNKNOWN" NotFound 404 Never exit 3:
-        "No TaskTracker of this identity is known in the node group."
-        fix "See `raftsman tasktracker list`."
+        "The node group has no TaskTracker with this identity."
+        fix "Check the identity and the node group with `raftsman tasktracker list`."
     TaskTrackerOffline "TASKTRACKER_OFFLINE" FailedPrecondition 412 Never exit 6:
-        "The TaskTracker is not online, so it cannot be told to leave."
-        fix "Drain it without leaving: a later start of it gets nothing."
+        "The TaskTracker is offline, so it cannot be asked to shut down."
+        fix "Drain it without asking it to leave. It then receives no runs when it starts again."
     IdentityInUse "IDENTITY_IN_USE" AlreadyExists 409 Never exit 6:
-        "Another live TaskTracker process has this identity."
-        fix "Give each TaskTracker its own identity, or wait until the other one is offline."
+        "Another running TaskTracker process uses this identity."
+        fix "Give each TaskTracker its own identity, or wait until the other process is offline."
     NotLeader "NOT_LEADER" Unavailable 503 Again exit 4:
-        "The JobTracker that was asked does not lead and could not forward the call."
-        fix "Call again; the client follows the leader."
+        "The JobTracker is not the leader and could not forward the call to the leader."
+        fix "Retry. The SDKs and the command line find the leader automatically."
     NoLeader "NO_LEADER" Unavailable 503 Again exit 4:
-        "The cluster has no leader at this moment."
-        fix "Call again; if it lasts, see `raftsman cluster status` for missing JobTrackers."
+        "The cluster currently has no leader."
+        fix "Retry. If the error persists, check `raftsman cluster status`: a majority of the \
+         voters must be running and connected."
     NotInitialized "NOT_INITIALIZED" Unavailable 503 Again exit 4:
         "The JobTracker is not part of a cluster yet."
-        fix "Run `raftsman cluster init` once, or add the node."
+        fix "Run `raftsman cluster init` once to create a cluster, or add the JobTracker to an \
+         existing one."
     NoJobTracker "NO_JOBTRACKER" Unavailable 503 Again exit 4:
-        "No JobTracker could be reached, or the connection broke before the answer."
-        fix "Check the addresses (RAFTSMAN_ADDR) and that the JobTrackers run."
+        "No JobTracker could be reached, or the connection was lost before the response arrived."
+        fix "Check the addresses (`RAFTSMAN_ADDR`) and that the JobTrackers are running."
     ShuttingDown "SHUTTING_DOWN" Unavailable 503 Again exit 4:
-        "The JobTracker is stopping."
-        fix "Call again; another JobTracker answers."
+        "The JobTracker is shutting down."
+        fix "Retry on another JobTracker."
     DeadlineExceeded "DEADLINE_EXCEEDED" DeadlineExceeded 504 Again exit 4:
-        "There was no answer in time; a mutating call may have been done."
-        fix "Call again with the same sequence or request id, or give it more time."
+        "The request timed out. A mutating call may still have been applied."
+        fix "Retry with the same request id or sequence number, or increase the request timeout."
     OutcomeUnknown "OUTCOME_UNKNOWN" Unavailable 503 Again exit 4:
-        "The leader changed while the command was under way; it may have been done."
-        fix "Call again with the same sequence or request id: it is done once."
+        "The command was in flight when the leader changed or the wait for its commit ended, \
+         so it may have been applied."
+        fix "Retry with the same request id or sequence number. The command is then applied only once."
     Busy "BUSY" ResourceExhausted 429 Again exit 4:
-        "The cluster has more to do than it can take in now, or the node group or token has reached its limit of submits."
-        fix "Call again after the time that the answer names."
+        "The cluster is overloaded and applies backpressure, or the node group or token \
+         exceeded its submit rate limit."
+        fix "Retry after the delay that the error specifies. `raftsman cluster limits` shows the \
+         rate limits."
     DiskLow "DISK_LOW" ResourceExhausted 429 Again exit 4:
-        "The leader has less than a tenth of its disk free, or no majority of the JobTrackers has more. Results and cancellations are still accepted."
-        fix "Free space on the JobTrackers' disks."
+        "Less than 10% of the disk is free on the leader, or no majority of the JobTrackers \
+         has at least that much. Results and cancellations are still accepted."
+        fix "Free up disk space on the JobTrackers."
     SubmitLimited "SUBMIT_LIMITED" ResourceExhausted 429 Again exit 4:
-        "The JobClient's own limit of jobs a second was reached; the cluster was not asked."
-        fix "Submit more slowly, or raise the limit that the client was built with."
+        "The JobClient exceeded its own rate limit in jobs per second. The request was not \
+         sent to the cluster."
+        fix "Submit more slowly, or raise the limit in the JobClient's configuration."
     FailStoreFull "FAIL_STORE_FULL" ResourceExhausted 507 Never exit 4:
-        "No JobTracker answers, and the JobClient's FailStore has no room for more."
-        fix "Bring a JobTracker back; look into the FailStore with `raftsman fail-store status`, or give it more room."
+        "No JobTracker is reachable, and the JobClient's FailStore is full."
+        fix "Restore the connection to the cluster, or raise the FailStore's size limit. `raftsman \
+         fail-store status` shows its contents."
     MembershipBusy "MEMBERSHIP_BUSY" Aborted 409 Again exit 6:
-        "Another change of the membership is under way."
-        fix "Call again when `raftsman cluster status` shows it done."
+        "Another membership change is in progress."
+        fix "Retry when `raftsman cluster status` shows that the other change is complete."
     NodeBehind "NODE_BEHIND" FailedPrecondition 412 Never exit 6:
-        "A JobTracker has not caught up: with the log, or with the release that the change needs."
-        fix "Wait until its lag is small, or upgrade it, then call again."
+        "A JobTracker lags behind the log, or the change needs a feature level that the \
+         cluster has not reached."
+        fix "Wait until the JobTracker has caught up, or upgrade all JobTrackers and run `raftsman \
+         cluster finish-upgrade`. Then retry."
     MajorityAtRisk "MAJORITY_AT_RISK" FailedPrecondition 412 Never exit 6:
-        "The change would leave the cluster without a majority of live voters."
-        fix "Bring the missing JobTrackers back or add others first."
+        "The change would leave the cluster without a majority of reachable voters."
+        fix "First restore the unreachable JobTrackers or add new ones."
     Internal "INTERNAL" Internal 500 Never exit 1:
-        "A fault of Raftsman itself."
-        fix "Please report it with the JobTrackers' logs."
+        "An unexpected error occurred inside Raftsman."
+        fix "Report it as a bug, and include the JobTrackers' logs."
 }
 
 impl Reason {
-    /// The reason that is written so on the wire.
+    /// Returns the reason with this wire name.
     pub fn from_wire(text: &str) -> Option<Reason> {
         Reason::ALL.iter().copied().find(|reason| reason.as_str() == text)
     }
@@ -204,17 +232,19 @@ mod tests {
 
     fn page() -> String {
         let mut page = String::from(
-            "# Errors\n\nEvery refusal and failure carries one of these reasons, as `google.rpc.ErrorInfo` with domain \
-             `raftsman` (gRPC) or in `error.details` (HTTP).\nThe metadata of the ErrorInfo has `retryable`: `true` \
-             where it says below that the same call may be made again as it is, else `false`.\nThe trailer `x-raftsman-outcome: not-applied` is there \
-             only when nothing was, or will be, done; without it the outcome\nof a failed mutating call is unknown, and \
-             a retry with the same sequence or request id is done once.\n\n<!-- made from src/wire/reason.rs: \
-             UPDATE_EXPECT=1 cargo test --lib wire::reason -->\n",
+            "# Errors\n\n\
+             Every error carries one of the reasons below, as `google.rpc.ErrorInfo` with domain `raftsman` (gRPC) or in\n\
+             `error.details` (HTTP). The ErrorInfo's metadata key `retryable` is `true` if the call may be retried unchanged.\n\n\
+             The trailer `x-raftsman-outcome: not-applied` guarantees that the call was not and will not be applied. Without it,\n\
+             the outcome of a failed mutating call is unknown. Retry with the same request id or sequence number, so that the\n\
+             call is applied only once.\n\n\
+             <!-- generated from src/wire/reason.rs: UPDATE_EXPECT=1 cargo test --lib wire::reason -->\n",
         );
         for reason in Reason::ALL {
-            let again = if reason.is_retryable() { "call again as it is" } else { "do not repeat as it is" };
+            let again = if reason.is_retryable() { "retryable" } else { "not retryable" };
             page += &format!(
-                "\n## {reason}\n\n{}\n\n{}\n\ngRPC `{:?}`, HTTP {}, exit code {}; {again}.\n",
+                "\n## {reason}\n\n{}\n\n**Fix:** {}\n\ngRPC `{:?}`, HTTP {}, exit code {}; \
+                 {again}.\n",
                 reason.meaning(),
                 reason.fix(),
                 reason.code(),

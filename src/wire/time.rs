@@ -1,10 +1,11 @@
-//! Times and spans on the wire, in whole milliseconds below; what is finer is cut off.
+//! Converts timestamps and durations to and from their wire form. The domain uses whole milliseconds and
+//! truncates the rest.
 
 use crate::domain::{Millis, Timestamp};
 
 const NANOS_PER_MS: i32 = 1_000_000;
 
-/// The wire form of an instant.
+/// Converts a timestamp to its wire form.
 pub fn timestamp(at: Timestamp) -> prost_types::Timestamp {
     let ms = at.as_millis();
     let seconds = i64::try_from(ms / 1000).expect("a Timestamp ends in the year 9999");
@@ -12,19 +13,22 @@ pub fn timestamp(at: Timestamp) -> prost_types::Timestamp {
     prost_types::Timestamp { seconds, nanos }
 }
 
-/// The wire form of a span.
+/// Converts a duration to its wire form.
 pub fn duration(span: Millis) -> prost_types::Duration {
     let seconds = i64::try_from(span.get() / 1000).expect("u64::MAX / 1000 fits i64");
     let nanos = i32::try_from(span.get() % 1000).expect("less than 1000") * NANOS_PER_MS;
     prost_types::Duration { seconds, nanos }
 }
 
+/// Parses a timestamp from its wire form.
+///
 /// # Errors
-/// A lower-case fragment if it is before 1970, after the year 9999, or has more than a second of nanoseconds.
+/// A description of the problem if the time is before 1970 or after the year 9999, or its nanoseconds are out
+/// of range.
 pub fn read_timestamp(at: prost_types::Timestamp) -> Result<Timestamp, String> {
     let seconds = u64::try_from(at.seconds).map_err(|_| "is before 1970; give a time from 1970 to 9999")?;
     let nanos = u64::try_from(at.nanos).ok().filter(|nanos| *nanos < 1_000_000_000);
-    let nanos = nanos.ok_or_else(|| format!("has {} nanoseconds; 0 to 999999999", at.nanos))?;
+    let nanos = nanos.ok_or_else(|| format!("has {} nanoseconds; must be between 0 and 999999999", at.nanos))?;
     let ms = seconds.saturating_mul(1000).saturating_add(nanos / 1_000_000);
     if ms > Timestamp::MAX.as_millis() {
         return Err("is after the year 9999; give a time from 1970 to 9999".into());
@@ -32,11 +36,13 @@ pub fn read_timestamp(at: prost_types::Timestamp) -> Result<Timestamp, String> {
     Ok(Timestamp::from_millis(ms))
 }
 
+/// Parses a duration from its wire form.
+///
 /// # Errors
-/// A lower-case fragment if it is negative.
+/// A description of the problem if the duration is negative.
 pub fn read_duration(span: prost_types::Duration) -> Result<Millis, String> {
     let (Ok(seconds), Ok(nanos)) = (u64::try_from(span.seconds), u64::try_from(span.nanos)) else {
-        return Err("is negative; give a span of zero or more".into());
+        return Err("is negative; give a duration of zero or more".into());
     };
     Ok(Millis::new(seconds.saturating_mul(1000).saturating_add(nanos / 1_000_000)))
 }

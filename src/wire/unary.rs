@@ -1,6 +1,6 @@
-//! Calls of one message and one answer, as gRPC's machinery sees them: without the types of their messages. So it is compiled
-//! once and not for each call; that was an eighth of our code before optimisation. `generate.rs` writes the generated clients and
-//! servers so. Streams keep their types: there are few.
+//! Type erasure for unary RPCs, so that tonic's generic code is compiled once instead of once per call. Those
+//! copies would be an eighth of the crate's code before optimisation. `generate.rs` rewrites the generated
+//! clients and servers to use this module. Streaming calls keep their types, because there are few of them.
 
 use bytes::{Buf, Bytes};
 use prost::Message;
@@ -11,7 +11,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::{Body as HttpBody, StdError};
 use tonic::{Request, Response, Status};
 
-/// A message that can only be written.
+/// A type-erased message that can only be encoded.
 pub(crate) type Written = Box<dyn Write + Send + Sync>;
 
 pub(crate) trait Write {
@@ -25,7 +25,7 @@ impl<M: Message> Write for M {
     }
 }
 
-/// Messages leave it as [`Written`] and arrive as bytes.
+/// A codec that encodes [`ErasedMessage`] values and passes received messages on as bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Untyped;
 
@@ -67,7 +67,7 @@ fn read<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
     M::decode(bytes).map_err(|error| Status::internal(error.to_string()))
 }
 
-/// Makes a call; the service is ready.
+/// Makes a unary call. The service must be ready.
 pub(crate) async fn ask<T, Asked, Answered>(
     grpc: &mut Grpc<T>,
     request: Request<Asked>,
@@ -98,7 +98,7 @@ mod server {
 
     type Answering<A> = Pin<Box<dyn Future<Output = Result<Response<A>, Status>> + Send>>;
 
-    /// A method of a service, whatever it takes and gives.
+    /// A service method with its request and response types erased.
     pub(crate) struct Method(Box<dyn FnMut(Request<Bytes>) -> Answering<Written> + Send>);
 
     impl Method {

@@ -1,4 +1,4 @@
-//! The small words on the wire: enums, ids and results, and the same in the domain.
+//! Converts enums, ids, execution results and log lines between their wire and domain forms.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -9,10 +9,10 @@ use crate::domain::{
     Outcome, Right, Role, limits,
 };
 
-/// Reads an id such as `42.0`.
+/// Parses an id such as `42.0`.
 ///
 /// # Errors
-/// The violation, named `field`.
+/// A violation of `field` if the text is not a valid id.
 pub fn parse_id<Id: FromStr<Err: Display>>(field: &'static str, text: &str) -> Result<Id, FieldError> {
     text.parse().map_err(|wrong: Id::Err| FieldError::new(field, wrong.to_string()))
 }
@@ -25,7 +25,7 @@ macro_rules! same_words {
             }
         }
         impl pb::$wire {
-            /// The domain's word; `None` when it is not given.
+            /// Returns the domain value, or `None` if the value is unspecified.
             pub fn to_domain(self) -> Option<$domain> {
                 match self { pb::$wire::Unspecified => None, $(pb::$wire::$theirs => Some($ours)),* }
             }
@@ -78,31 +78,33 @@ same_words!(DstRule, DstRule {
     ShiftBoth <=> DstRule::ShiftBoth,
 });
 
-/// Reads an enum, `None` when it is not given.
+/// Parses the number of an enum value.
 ///
 /// # Errors
-/// The violation, named `field`, when this version does not know the number.
+/// A violation of `field` if this version does not know the number.
 pub(super) fn read_enum<E: TryFrom<i32>>(field: &'static str, number: i32) -> Result<E, FieldError> {
     E::try_from(number)
-        .map_err(|_| FieldError::new(field, format!("is {number}; this version does not know it")))
+        .map_err(|_| FieldError::new(field, format!("is {number}, which this version does not support; use a known value or upgrade the \
+         JobTrackers")))
 }
 
-/// The media type of a payload whose submitter named none.
+/// The default media type of a payload.
 pub(super) fn octet_stream() -> ContentType {
-    ContentType::new("application/octet-stream").expect("a fixed name within the limits")
+    ContentType::new("application/octet-stream").expect("the constant is a valid media type")
 }
 
-/// What an execution reports, parsed; what is too long is cut, since a result must never be refused for its size.
+/// Parses the result of an execution. Oversized fields are truncated, because a result must never be rejected
+/// for its size.
 ///
 /// # Errors
-/// One violation for each field that is wrong.
+/// One violation for each invalid field.
 pub fn parse_result(result: pb::ExecutionResult) -> Result<(ExecutionId, Outcome), Vec<FieldError>> {
     let mut wrong = Vec::new();
     let action = read_enum::<pb::Action>("action", result.action);
     let action = action.and_then(|action| {
         action
             .to_domain()
-            .ok_or_else(|| FieldError::new("action", "is missing; give one of the four outcomes"))
+            .ok_or_else(|| FieldError::new("action", "is missing; give EXECUTE_SUCCESS, EXECUTE_FAILED, EXECUTE_LATER or EXECUTE_EXCEPTION"))
     });
     let retry_after = result.retry_after.map(read_duration).transpose();
     let retry_after = retry_after.map_err(|problem| FieldError::new("retry_after", problem));
@@ -121,7 +123,7 @@ pub fn parse_result(result: pb::ExecutionResult) -> Result<(ExecutionId, Outcome
     Err(wrong)
 }
 
-/// The wire form of what an execution reports, without its times and its run.
+/// Converts an execution's outcome to its wire form. The times and the run id are left empty.
 pub fn result_to_wire(execution: ExecutionId, outcome: Outcome) -> pb::ExecutionResult {
     pb::ExecutionResult {
         execution: execution.as_u64(),
@@ -136,13 +138,13 @@ pub fn result_to_wire(execution: ExecutionId, outcome: Outcome) -> pb::Execution
     }
 }
 
-/// The wire form of one biz log line.
+/// Converts one job log line to its wire form.
 pub fn line_to_wire(number: u64, line: BizLogLine) -> pb::BizLogLine {
     let level = pb::LogLevel::from(line.level).into();
     pb::BizLogLine { number, time: Some(super::timestamp(line.at)), level, text: line.text }
 }
 
-/// At most `bytes_max` bytes of `text`, cut between characters.
+/// Truncates `text` to at most `bytes_max` bytes, at a character boundary.
 pub fn cut(mut text: String, bytes_max: usize) -> String {
     if text.len() > bytes_max {
         let end = (0..=bytes_max).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
@@ -164,7 +166,7 @@ mod tests {
             retry_after: Some(crate::domain::Millis::new(1500)),
         };
         let execution = ExecutionId::from_u64(42 << 20);
-        let (read, result) = parse_result(result_to_wire(execution, outcome.clone())).expect("is right");
+        let (read, result) = parse_result(result_to_wire(execution, outcome.clone())).expect("the result is valid");
         assert_eq!(
             (read, result.action, result.retry_after),
             (execution, outcome.action, outcome.retry_after)
@@ -179,7 +181,7 @@ mod tests {
     fn a_result_without_an_action_is_refused_by_name() {
         let retry_after = Some(prost_types::Duration { seconds: -1, nanos: 0 });
         let wrong =
-            parse_result(pb::ExecutionResult { retry_after, ..Default::default() }).expect_err("is wrong");
+            parse_result(pb::ExecutionResult { retry_after, ..Default::default() }).expect_err("the result is invalid");
         let fields: Vec<&str> = wrong.iter().map(|violation| violation.field.as_ref()).collect();
         assert_eq!(fields, ["action", "retry_after"]);
     }
@@ -187,7 +189,7 @@ mod tests {
     #[test]
     fn an_id_that_is_none_is_named() {
         let wrong =
-            parse_id::<crate::domain::RunId>("run_id", "42.0").expect_err("a job's id is not a run's");
+            parse_id::<crate::domain::RunId>("run_id", "42.0").expect_err("a job id is not a run id");
         assert_eq!(wrong.to_string(), "run_id: \"42.0\" is not an id such as 42.0/3");
     }
 

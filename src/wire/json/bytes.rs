@@ -1,8 +1,10 @@
-//! What jobs were given and what they returned, as that came: a number of 28 digits keeps all of them.
+//! Lossless JSON representation of job payloads and results. For example, a 28-digit number keeps all its
+//! digits.
 //!
-//! Bytes are the JSON that they are, else their text, else an object that says how long they are. What a usual reader would not
-//! get back to the same bytes from that has the bytes in base64 beside it, and that wins. Reading, a text is its UTF-8 and
-//! anything else its JSON as it was sent; no media type has a say.
+//! Bytes are written as JSON if they are valid JSON, otherwise as a string if they are UTF-8, and otherwise
+//! as an object with their length. If a typical JSON parser could not recover the same bytes from that, a
+//! base64 field is added, which takes precedence. On input, a string becomes its UTF-8 bytes and any other
+//! value becomes its JSON text exactly as sent. The media type has no influence.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -12,7 +14,7 @@ use serde_json::{Number, Value, json};
 
 use super::Json;
 
-/// Up to here a double, which is what JavaScript and jq read numbers into, holds every integer.
+/// A double represents every integer up to this value exactly. JavaScript and jq parse numbers as doubles.
 const DOUBLE_EXACT_MAX: u64 = 1 << 53;
 
 pub(super) fn read(json: &str) -> Result<Bytes, String> {
@@ -20,19 +22,19 @@ pub(super) fn read(json: &str) -> Result<Bytes, String> {
         return Ok(json.as_bytes().to_vec().into());
     }
     let text = serde_json::from_str::<String>(json);
-    text.map(Bytes::from).map_err(|_| "is a text with half a character; send the bytes as base64".into())
+    text.map(Bytes::from).map_err(|_| "is a string with an unpaired surrogate; send the bytes as base64".into())
 }
 
 pub(super) fn from_base64(text: &str) -> Result<Bytes, String> {
-    BASE64_STANDARD.decode(text).map(Bytes::from).map_err(|wrong| format!("is no base64: {wrong}"))
+    BASE64_STANDARD.decode(text).map(Bytes::from).map_err(|wrong| format!("is not valid base64: {wrong}"))
 }
 
 pub fn base64(bytes: &[u8]) -> String {
     BASE64_STANDARD.encode(bytes)
 }
 
-/// How bytes are shown, and whether a usual reader gets them back from that: a string is their text, all else JSON that is
-/// written without blanks.
+/// Returns the JSON representation of the bytes, and whether a typical client can recover the bytes from it.
+/// Such a client takes a string as UTF-8 text and serializes any other value without whitespace.
 pub fn shown(bytes: &[u8]) -> (Json, bool) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return (json!({ "binary_bytes": bytes.len() }).into(), false);
@@ -42,16 +44,17 @@ pub fn shown(bytes: &[u8]) -> (Json, bool) {
     };
     let (tight, is_usual) = tight(text);
     let again = value.to_string();
-    // A member that is there twice is lost; another order of the members keeps the length.
+    // A duplicate member is lost in parsing, which changes the length. Reordered members do not change it.
     let reads_back = is_usual && tight == text && again.len() == tight.len() && !value.is_string();
     if again == tight {
         return (value.into(), reads_back);
     }
-    let raw = RawValue::from_string(tight).expect("JSON without its blanks is JSON");
+    let raw = RawValue::from_string(tight).expect("JSON stays valid without its whitespace");
     (Json::AsItCame(raw), reads_back)
 }
 
-/// JSON without the blanks between its parts, and whether each part is written as a usual writer would write it.
+/// Removes the whitespace between JSON tokens. Also returns whether a typical serializer would write every
+/// token the same way.
 fn tight(json: &str) -> (String, bool) {
     let (mut text, mut is_usual) = (String::with_capacity(json.len()), true);
     let mut rest = json;
@@ -75,7 +78,7 @@ fn tight(json: &str) -> (String, bool) {
     (text, is_usual)
 }
 
-/// Up to and with the quote that ends the string.
+/// Returns the length of the string token at the start of `text`, including both quotes.
 fn string_length(text: &str) -> Option<usize> {
     let mut escaped = false;
     let end = text.bytes().skip(1).position(|byte| {
@@ -148,9 +151,9 @@ mod tests {
     #[test]
     fn the_bytes_are_always_there_to_be_read() {
         for bytes in [&b"1.10"[..], b" [1 , 2]\n", b"\xd6\xd0", b"\"\"", b"-0", b"[1,[\"\\\\\"]]", b"{}"] {
-            let told: Value = serde_json::from_str(&told(bytes)).expect("it is JSON");
+            let told: Value = serde_json::from_str(&told(bytes)).expect("the output is valid JSON");
             let read = match (&told["result_base64"], &told["result"]) {
-                (Value::String(base64), _) => BASE64_STANDARD.decode(base64).expect("it is base64"),
+                (Value::String(base64), _) => BASE64_STANDARD.decode(base64).expect("the field is valid base64"),
                 (_, Value::String(text)) => text.clone().into_bytes(),
                 (_, value) => value.to_string().into_bytes(),
             };

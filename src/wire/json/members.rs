@@ -6,25 +6,27 @@ use std::fmt;
 use serde::de::{Deserializer as _, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-/// How much of a name or value an error message repeats.
+/// The maximum length of a name or value that is quoted in an error message.
 const EXCERPT_BYTES_MAX: usize = 256;
 
-/// The members of an object, each as it was sent.
+/// The members of an object, with their values unparsed.
 pub(crate) type Members<'a> = BTreeMap<String, &'a RawValue>;
 
-/// The members of an object. Keeps at most `max + 1`, so that the caller can tell that there are too many.
+/// Returns the members of an object. Keeps at most `max + 1`, so that the caller can detect that there are
+/// too many.
 pub(super) fn members(json: &RawValue, max: usize) -> Result<Members<'_>, String> {
     if what(json) != "an object" {
-        return Err(format!("is {}; an object is wanted", what(json)));
+        return Err(format!("is {}; expected an object", what(json)));
     }
     let mut parser = serde_json::Deserializer::from_str(json.get());
     parser.deserialize_map(FirstMembers(max)).map_err(|error| error.to_string())
 }
 
-/// The items of an array. Keeps at most `max + 1`, so that the caller can tell that there are too many.
+/// Returns the items of an array. Keeps at most `max + 1`, so that the caller can detect that there are too
+/// many.
 pub(super) fn items(json: &RawValue, max: usize) -> Result<Vec<&RawValue>, String> {
     if what(json) != "a list" {
-        return Err(format!("is {}; a list is wanted", what(json)));
+        return Err(format!("is {}; expected a list", what(json)));
     }
     let mut parser = serde_json::Deserializer::from_str(json.get());
     parser.deserialize_seq(FirstItems(max)).map_err(|error| error.to_string())
@@ -35,14 +37,14 @@ pub(super) fn what(json: &RawValue) -> &'static str {
     match json.get().as_bytes()[0] {
         b'{' => "an object",
         b'[' => "a list",
-        b'"' => "a text",
-        b't' | b'f' => "true or false",
+        b'"' => "a string",
+        b't' | b'f' => "a boolean",
         b'n' => "null",
         _ => "a number",
     }
 }
 
-/// The start of an untrusted name. An error must not repeat megabytes of its request.
+/// Returns the start of an untrusted name, so that an error does not echo megabytes of the request.
 pub(super) fn excerpt(text: &str) -> &str {
     let end = (0..=EXCERPT_BYTES_MAX.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
     &text[..end.unwrap_or(0)]
@@ -61,7 +63,7 @@ impl<'de> Visitor<'de> for FirstMembers {
         let mut members = Members::new();
         while let Some((name, value)) = object.next_entry::<String, &RawValue>()? {
             if members.contains_key(&name) {
-                return Err(A::Error::custom(format_args!("has {:?} twice", excerpt(&name))));
+                return Err(A::Error::custom(format_args!("has {:?} twice; remove one of them", excerpt(&name))));
             }
             members.insert(name, value);
             if members.len() > self.0 {

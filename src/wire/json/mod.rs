@@ -1,7 +1,8 @@
-//! Messages of the protocol as JSON and back, by their descriptors: a new field needs nothing here.
+//! Converts protocol messages to and from JSON by reflection, so a new proto field needs no code here.
 //!
-//! Names are those of the protos. Words are without their enum's prefix, ids are text, spans are `60s` and times RFC 3339; what
-//! is absent is left out. Bytes are what jobs were given and returned: `bytes` tells how nothing of them is lost.
+//! Field names are those of the protos. Enum values omit their enum's prefix, ids are strings, durations look
+//! like `60s`, and timestamps are RFC 3339. Absent fields are omitted. Bytes fields hold job payloads and
+//! results; the `bytes` module describes their lossless representation.
 
 mod bytes;
 mod members;
@@ -28,18 +29,20 @@ pub use tree::{Json, Object};
 pub use words::word;
 pub use write::write;
 
-/// The public protocol with its comments, for whoever asks a port what it speaks. `wire::generate` makes it.
+/// The encoded descriptors of the public protocol, with comments, as served by gRPC reflection.
+/// `wire::generate` generates them.
 pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/descriptors.bin");
 
-/// The same to look things up in.
+/// [`DESCRIPTORS`], decoded for lookups.
 pub static PROTOCOL: LazyLock<DescriptorPool> =
-    LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("a test makes it"));
+    LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the generated descriptors are valid"));
 
-/// What stands beside a field whose bytes cannot be read back from how they are shown.
+/// The suffix of the companion field that holds bytes which cannot be recovered from their JSON
+/// representation.
 pub const BASE64: &str = "_base64";
 
-/// Whether a 64-bit number names something, so that it is text: JavaScript and jq round what is above 2^53. All lists of them
-/// are of executions.
+/// Whether a 64-bit field is an id. Ids are written as strings, because JavaScript and jq round numbers above
+/// 2^53. Every list of 64-bit numbers holds execution ids.
 pub fn is_id(field: &FieldDescriptor) -> bool {
     matches!(field.kind(), Kind::Uint64)
         && (field.is_list() || ["execution", "start_number"].contains(&field.name()))

@@ -1,9 +1,11 @@
-//! JSON as a message. All that is wrong is told at once, by its path.
+//! Parses JSON into a protocol message. All violations are reported together, each with its field path.
 //!
-//! Times and spans are read as the command line reads them, so `5 min` is a span too. A 64-bit number may come as text.
+//! Timestamps and durations use the syntax of the command line, so `5 min` is a valid duration. A 64-bit
+//! number may be sent as a string.
 //!
-//! A `DynamicMessage` takes a few hundred times the memory of `{}`. So each item of a list of messages is encoded as protobuf
-//! as soon as it is read. Protobuf merges concatenated messages, so those bytes and the other fields together are the message.
+//! A `DynamicMessage` takes a few hundred times the memory of `{}`, so each item of a list of messages is
+//! encoded as protobuf as soon as it is parsed. Protobuf merges concatenated messages, so those bytes and the
+//! other fields together form the message.
 
 use std::collections::BTreeSet;
 
@@ -21,19 +23,20 @@ use crate::domain::{FieldError, Millis, Timestamp, nearest_name};
 use crate::wire::limits::{ENTRIES_MAX, items_max, too_many_bytes, too_many_items};
 use crate::wire::{Fault, duration, timestamp};
 
-/// More than anybody corrects at once; a stranger's request is not read on for more.
+/// Parsing stops after this many violations. No caller corrects more at once, and it bounds the work for
+/// untrusted input.
 const WRONG_MAX: usize = 100;
 /// No number, enum value, time or field mask is longer. Longer text is rejected before an error message could repeat it.
 const SCALAR_BYTES_MAX: usize = 4096;
 
-/// Takes the members of an object into a message.
+/// Parses the members of a JSON object into `message`.
 ///
 /// # Errors
-/// One violation for each field that is wrong.
+/// One violation for each invalid field.
 pub fn read(message: &mut DynamicMessage, json: &RawValue) -> Result<(), Vec<FieldError>> {
     let mut reader = Reader::new(None);
     let lists = reader.message(message, "", json);
-    message.merge(lists.as_slice()).expect("they were encoded with this descriptor");
+    message.merge(lists.as_slice()).expect("the lists were encoded with this descriptor");
     if reader.wrong.is_empty() { Ok(()) } else { Err(reader.wrong) }
 }
 
@@ -68,11 +71,11 @@ pub(crate) fn request_members<'a>(at: &'static str, json: &'a RawValue) -> Resul
     }
 }
 
-/// Takes one value into the field at `path`, such as `task.node_group`, as a path or a query has it. A list gets it as its
-/// next one.
+/// Sets the field at `path`, such as `task.node_group`, from the text of a URL path segment or query
+/// parameter. For a list field, the value is appended.
 ///
 /// # Errors
-/// The violation.
+/// If the field is unknown or the text is not a valid value for it.
 pub fn read_text_at(message: &mut DynamicMessage, path: &str, text: &str) -> Result<(), FieldError> {
     take(message, path, text).map_err(|problem| FieldError::new(excerpt(path).to_owned(), problem))
 }
@@ -85,7 +88,7 @@ fn take(message: &mut DynamicMessage, path: &str, text: &str) -> Result<(), Stri
         return Err("is a map; send it in the body".into());
     }
     if let Some(other) = other_of_oneof(message, &field) {
-        return Err(format!("stands beside {other}; give one of them"));
+        return Err(format!("cannot be combined with {other}; give only one of them"));
     }
     if let Some(inner) = inner {
         let message = message.get_field_mut(&field).as_message_mut().ok_or("is unknown")?;
@@ -99,8 +102,8 @@ fn take(message: &mut DynamicMessage, path: &str, text: &str) -> Result<(), Stri
     Ok(())
 }
 
-/// The fields that an object has, as the mask of an update names them: of a field with fields those that are there, but what is
-/// one of several things is named as a whole.
+/// Returns the field mask paths of the fields that are present in a JSON object. A nested message contributes
+/// the paths of its present fields, unless it consists only of a oneof, in which case it is named as a whole.
 pub fn named(of: &MessageDescriptor, json: &RawValue) -> BTreeSet<String> {
     paths(of, json, true)
 }
@@ -165,7 +168,7 @@ impl Reader {
             }
             let at = if at.is_empty() { excerpt(name).into() } else { format!("{at}.{}", excerpt(name)) };
             let (field, value) = if let Some(field) = descriptor.get_field_by_name(name) {
-                // The exact bytes stand beside it, and win.
+                // The base64 companion field holds the exact bytes and takes precedence.
                 if matches!(field.kind(), Kind::Bytes) && members.contains_key(&format!("{name}{BASE64}")) {
                     continue;
                 }
@@ -183,7 +186,7 @@ impl Reader {
             };
             let Some(value) = value else { continue };
             match other_of_oneof(message, &field) {
-                Some(other) => self.refuse(&at, format!("stands beside {other}; give one of them")),
+                Some(other) => self.refuse(&at, format!("cannot be combined with {other}; give only one of them")),
                 None => message.set_field(&field, value),
             }
         }
@@ -275,7 +278,7 @@ impl Reader {
         count <= max
     }
 
-    /// A value that is not an object in JSON. No map has messages as its values.
+    /// Parses a value that is not represented as a JSON object. No map has messages as its values.
     fn one(&mut self, kind: &Kind, at: &str, json: &RawValue) -> Option<Value> {
         let text = match kind {
             Kind::Bytes => {
@@ -284,16 +287,16 @@ impl Reader {
             }
             Kind::String => return self.text(at, json).map(Value::String),
             _ if json.get().len() > SCALAR_BYTES_MAX => {
-                self.refuse(at, format!("has {} bytes; at most {SCALAR_BYTES_MAX}", json.get().len()));
+                self.refuse(at, format!("has {} bytes; at most {SCALAR_BYTES_MAX} are allowed", json.get().len()));
                 return None;
             }
             Kind::Bool if ["true", "false"].contains(&json.get()) => json.get().to_owned(),
             Kind::Bool => {
-                self.refuse(at, format!("is {}; true or false is wanted", what(json)));
+                self.refuse(at, format!("is {}; expected true or false", what(json)));
                 return None;
             }
             Kind::Enum(_) => self.text(at, json)?,
-            // Also of a span without its unit, which is told then.
+            // This includes a duration without a unit, so that the duration parser reports the missing unit.
             _ if what(json) == "a number" => json.get().to_owned(),
             _ => self.text(at, json)?,
         };
@@ -302,7 +305,7 @@ impl Reader {
 
     fn text(&mut self, at: &str, json: &RawValue) -> Option<String> {
         let text = serde_json::from_str::<String>(json.get());
-        self.or_refuse(at, text.map_err(|_| format!("is {}; a text is wanted", what(json))))
+        self.or_refuse(at, text.map_err(|_| format!("is {}; expected a string", what(json))))
     }
 
     fn or_refuse<T>(&mut self, at: &str, read: Result<T, String>) -> Option<T> {
@@ -310,22 +313,22 @@ impl Reader {
     }
 }
 
-/// The problem of a name that is not a field of the message, with the nearest field if one is near.
+/// Describes a name that is not a field of the message, and suggests a similar field name if there is one.
 fn unknown(message: &MessageDescriptor, name: &str) -> String {
     let fields = message.fields().map(|field| field.name().to_owned());
     match nearest_name(excerpt(name), fields) {
         Some(nearest) => format!("is unknown; did you mean {nearest}?"),
-        None => "is unknown".into(),
+        None => "is unknown; remove it or check its spelling".into(),
     }
 }
 
-/// The field that `payload_base64` means.
+/// Returns the bytes field for a companion name such as `payload_base64`.
 fn exact(message: &DynamicMessage, name: &str) -> Option<FieldDescriptor> {
     let field = message.descriptor().get_field_by_name(name.strip_suffix(BASE64)?)?;
     matches!(field.kind(), Kind::Bytes).then_some(field)
 }
 
-/// Another field of which only one may be given, if it is.
+/// Returns the name of another field of the same oneof that is already set.
 fn other_of_oneof(message: &DynamicMessage, field: &FieldDescriptor) -> Option<String> {
     let others = field.containing_oneof()?;
     let other = others.fields().find(|other| other != field && message.has_field(other));
@@ -334,13 +337,13 @@ fn other_of_oneof(message: &DynamicMessage, field: &FieldDescriptor) -> Option<S
 
 fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
     fn number<T: std::str::FromStr>(text: &str, value: impl Fn(T) -> Value) -> Result<Value, String> {
-        text.parse().map(value).map_err(|_| format!("is {text}, which is no number that fits"))
+        text.parse().map(value).map_err(|_| format!("is {text}, which is not a number in this field's range"))
     }
     match kind {
         Kind::String => Ok(Value::String(text.into())),
         Kind::Bytes => Ok(Value::Bytes(text.as_bytes().to_vec().into())),
         Kind::Bool => {
-            text.parse().map(Value::Bool).map_err(|_| format!("is {text:?}; true or false is wanted"))
+            text.parse().map(Value::Bool).map_err(|_| format!("is {text:?}; expected true or false"))
         }
         Kind::Enum(words) => words::read(words, text).map(Value::EnumNumber),
         Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => number(text, Value::I32),
@@ -351,7 +354,7 @@ fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
         Kind::Double => number(text, Value::F64),
         Kind::Message(descriptor) => {
             let mut message = DynamicMessage::new(descriptor.clone());
-            let read = match AsText::of(descriptor).ok_or("has fields of its own; name one of them")? {
+            let read = match AsText::of(descriptor).ok_or("is an object; name one of its fields")? {
                 AsText::Time => message.transcode_from(&timestamp(text.parse::<Timestamp>()?)),
                 AsText::Span => message.transcode_from(&duration(text.parse::<Millis>()?)),
                 AsText::Fields => {
@@ -360,7 +363,7 @@ fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
                     message.transcode_from(&prost_types::FieldMask { paths })
                 }
             };
-            read.expect("its descriptor is that of the type");
+            read.expect("the descriptor matches the type");
             Ok(Value::Message(message))
         }
     }

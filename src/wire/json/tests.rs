@@ -1,4 +1,5 @@
-//! Every message and any bytes survive JSON and back. `SEED=7 cargo test --lib wire::json` runs one seed again.
+//! Round-trip tests of the JSON conversion with random messages and bytes.
+//! `SEED=7 cargo test --lib wire::json` repeats one seed.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +38,7 @@ const TEXTS: [&str; 12] = [
 ];
 
 fn text(random: &mut Rng) -> String {
-    let mut text = random.choice(TEXTS).expect("there are some").to_owned();
+    let mut text = random.choice(TEXTS).expect("TEXTS is not empty").to_owned();
     if random.bool() {
         text.extend((0..random.usize(..8)).map(|_| random.char(..)));
     }
@@ -65,7 +66,7 @@ fn value(random: &mut Rng, kind: &Kind, depth: u32) -> Value {
         Kind::Bytes => Value::Bytes(bytes(random).into()),
         Kind::Enum(words) => {
             let numbers: Vec<i32> = words.values().map(|word| word.number()).collect();
-            Value::EnumNumber(random.choice(numbers).expect("an enum has words"))
+            Value::EnumNumber(random.choice(numbers).expect("an enum has at least one value"))
         }
         Kind::Message(descriptor) => Value::Message(message(random, descriptor, depth + 1)),
     }
@@ -85,7 +86,7 @@ fn message(random: &mut Rng, descriptor: &MessageDescriptor, depth: u32) -> Dyna
         }
         None => {
             for field in descriptor.fields().filter(|_| depth < 6) {
-                // What is secret is not written at all.
+                // Secret params are never written, so they cannot round-trip.
                 if random.bool() && field.name() != SECRET {
                     let value = field_value(random, &field, depth);
                     message.set_field(&field, value);
@@ -94,7 +95,7 @@ fn message(random: &mut Rng, descriptor: &MessageDescriptor, depth: u32) -> Dyna
             Ok(())
         }
     };
-    known.expect("its descriptor is that of the type");
+    known.expect("the descriptor matches the type");
     message
 }
 
@@ -111,14 +112,14 @@ fn field_value(random: &mut Rng, field: &FieldDescriptor, depth: u32) -> Value {
     value(random, &field.kind(), depth)
 }
 
-/// As it is after it has travelled: what is not told and what says nothing are the same there.
+/// Encodes and decodes the message, which makes absent fields and default values equal.
 fn travelled(message: &DynamicMessage) -> DynamicMessage {
     let bytes = message.encode_to_vec();
-    DynamicMessage::decode(message.descriptor(), bytes.as_slice()).expect("it was just encoded")
+    DynamicMessage::decode(message.descriptor(), bytes.as_slice()).expect("the message was just encoded")
 }
 
 fn json(text: &str) -> &RawValue {
-    serde_json::from_str(text).expect("it is JSON")
+    serde_json::from_str(text).expect("the text is valid JSON")
 }
 
 #[test]
@@ -130,7 +131,7 @@ fn every_message_survives_json_and_back() {
         let mut random = Rng::with_seed(seed);
         for descriptor in ours() {
             let made = travelled(&message(&mut random, &descriptor, 0));
-            let text = serde_json::to_string(&write(&made)).expect("its names are strings");
+            let text = serde_json::to_string(&write(&made)).expect("all keys are strings");
             let mut back = DynamicMessage::new(descriptor.clone());
             let wrong = read(&mut back, json(&text));
             assert_eq!(wrong, Ok(()), "SEED={seed} {}\n{text}", descriptor.full_name());
@@ -147,7 +148,7 @@ fn a_field_shows_in_one_way() {
     for field in ours().iter().flat_map(|message| message.fields().collect::<Vec<_>>()) {
         let is_many = field.is_list() || field.is_map();
         let of = if field.is_map() { entry_value(&field).kind() } else { field.kind() };
-        assert!(!(is_many && matches!(of, Kind::Bytes)), "{} has no place for base64", field.full_name());
+        assert!(!(is_many && matches!(of, Kind::Bytes)), "{} is a collection of bytes, which cannot have a base64 companion field", field.full_name());
         if is_id(&field) {
             ids.insert(field.name().to_owned());
         }
@@ -157,8 +158,8 @@ fn a_field_shows_in_one_way() {
 }
 
 fn wrong(message: &str, text: &str) -> String {
-    let descriptor = PROTOCOL.get_message_by_name(&format!("raftsman.v1.{message}")).expect("there is one");
-    let wrong = read(&mut DynamicMessage::new(descriptor), json(text)).expect_err("it is wrong");
+    let descriptor = PROTOCOL.get_message_by_name(&format!("raftsman.v1.{message}")).expect("the message type exists");
+    let wrong = read(&mut DynamicMessage::new(descriptor), json(text)).expect_err("the JSON is invalid for this message");
     wrong.iter().map(|wrong| format!("{wrong}\n")).collect()
 }
 
@@ -168,24 +169,24 @@ fn everything_that_is_wrong_is_named_at_once() {
         "repeat": {"interval": "10"}, "run_timeout": 10, "params": {"a": 1}, "payload_base64": "?", "need_feedback": "yes",
         "trigger_time": "tomorrow", "misfire": []}], "idempotency": null}"#;
     expect_test::expect![[r#"
-        jobs[0].cron.dst: is "TWICE"; one of AUTO, SKIP_SECOND, SKIP_FIRST, SHIFT_FIRST, SHIFT_BOTH
-        jobs[0].misfire: is a list; an object is wanted
-        jobs[0].need_feedback: is a text; true or false is wanted
-        jobs[0].params.a: is a number; a text is wanted
-        jobs[0].payload_base64: is no base64: Invalid symbol 63, offset 0.
-        jobs[0].priority: is 5000000000, which is no number that fits
+        jobs[0].cron.dst: is "TWICE"; expected one of AUTO, SKIP_SECOND, SKIP_FIRST, SHIFT_FIRST, SHIFT_BOTH
+        jobs[0].misfire: is a list; expected an object
+        jobs[0].need_feedback: is a string; expected true or false
+        jobs[0].params.a: is a number; expected a string
+        jobs[0].payload_base64: is not valid base64: Invalid symbol 63, offset 0.
+        jobs[0].priority: is 5000000000, which is not a number in this field's range
         jobs[0].priorty: is unknown; did you mean priority?
         jobs[0].repeat.interval: "10" has no unit: write 10s, 10m or 10h
-        jobs[0].repeat: stands beside cron; give one of them
+        jobs[0].repeat: cannot be combined with cron; give only one of them
         jobs[0].run_timeout: "10" has no unit: write 10s, 10m or 10h
-        jobs[0].task_id: is a number; a text is wanted
+        jobs[0].task_id: is a number; expected a string
         jobs[0].trigger_time: "tomorrow" is not an RFC 3339 time such as 2031-04-05T06:07:08Z
     "#]]
     .assert_eq(&wrong("SubmitRequest", job));
     assert!(
         wrong("CancelRequest", r#"{"reason": "a", "reason": "b"}"#).starts_with("body: has \"reason\" twice")
     );
-    assert_eq!(wrong("CancelRequest", "[]"), "body: is a list; an object is wanted\n");
+    assert_eq!(wrong("CancelRequest", "[]"), "body: is a list; expected an object\n");
     assert_eq!(
         wrong("SubmitRequest", &format!(r#"{{"jobs":[{}]}}"#, ["1"; 500].join(","))).lines().count(),
         100
@@ -194,7 +195,7 @@ fn everything_that_is_wrong_is_named_at_once() {
 
 #[test]
 fn a_path_and_a_query_reach_each_field() {
-    let descriptor = PROTOCOL.get_message_by_name("raftsman.v1.ListJobsRequest").expect("there is one");
+    let descriptor = PROTOCOL.get_message_by_name("raftsman.v1.ListJobsRequest").expect("the message type exists");
     let mut message = DynamicMessage::new(descriptor);
     for (path, text) in [
         ("states", "ready"),
@@ -205,7 +206,7 @@ fn a_path_and_a_query_reach_each_field() {
     ] {
         assert_eq!(read_text_at(&mut message, path, text), Ok(()));
     }
-    let told = serde_json::to_string(&write(&message)).expect("its names are strings");
+    let told = serde_json::to_string(&write(&message)).expect("all keys are strings");
     expect_test::expect![[r#"{"states":["READY","DEAD"],"page_size":10,"job_ids":[],"create_time":{"from_time":"2031-04-05T04:07:08.000Z"},"newest_first":true}"#]].assert_eq(&told);
     for (path, text) in
         [("page_size", "many"), ("nothing", "1"), ("create_time", "1"), ("create_time.x", "1")]

@@ -1,22 +1,22 @@
-//! JSON that is written as it was made: members in their order, numbers with all their digits.
+//! A JSON tree that preserves the order of members and all digits of numbers.
 
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-/// Any JSON.
+/// A JSON value.
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
 pub enum Json {
-    /// What has no parts.
+    /// A value that `serde_json::Value` represents without loss, usually a scalar.
     Plain(Value),
-    /// What somebody else wrote.
+    /// JSON text from a payload or result, which is written verbatim.
     AsItCame(Box<RawValue>),
     List(Vec<Json>),
     Object(Object),
 }
 
-/// The members of an object, in their order.
+/// The members of an object, in insertion order.
 #[derive(Clone, Debug, Default)]
 pub struct Object(pub Vec<(String, Json)>);
 
@@ -46,6 +46,6 @@ impl From<Object> for Json {
 
 impl std::fmt::Display for Json {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&serde_json::to_string(self).expect("its names are strings"))
+        f.write_str(&serde_json::to_string(self).expect("all keys are strings"))
     }
 }

@@ -1,4 +1,4 @@
-//! A message as JSON.
+//! Serializes a protocol message as JSON.
 
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
@@ -7,15 +7,15 @@ use prost_reflect::{
 use super::{BASE64, Json, Object, bytes, is_id, word};
 use crate::wire::{read_duration, read_timestamp};
 
-/// Params that are only ever sent.
+/// The field for secret params, which is accepted in requests but never written.
 pub(super) const SECRET: &str = "secret_params";
 
-/// The fields in the order of the proto. Numbers, switches and lists are always told; other fields only when they say
-/// something.
+/// Writes the fields in proto order. Numbers, booleans and lists are always written; other fields only when
+/// they are set.
 pub fn write(message: &DynamicMessage) -> Object {
     let mut object = Object::default();
     for field in message.descriptor().fields() {
-        // No answer has them, and what a caller wants to send is not printed either.
+        // No response contains secret params, and they are also omitted when a request is printed.
         if field.name() == SECRET || !message.has_field(&field) && !is_always_told(&field) {
             continue;
         }
@@ -51,7 +51,7 @@ fn is_always_told(field: &FieldDescriptor) -> bool {
 }
 
 pub(super) fn entry_value(map: &FieldDescriptor) -> FieldDescriptor {
-    let Kind::Message(entry) = map.kind() else { unreachable!("a map has entries") };
+    let Kind::Message(entry) = map.kind() else { unreachable!("a map field has an entry message") };
     entry.map_entry_value_field()
 }
 
@@ -85,16 +85,16 @@ fn one(field: &FieldDescriptor, value: &Value) -> Json {
             Some(text) => text.into(),
             None => write(message).into(),
         },
-        Value::Bytes(_) | Value::List(_) | Value::Map(_) => unreachable!("a test finds no list of these"),
+        Value::Bytes(_) | Value::List(_) | Value::Map(_) => unreachable!("a test ensures that no collection holds bytes, lists or maps"),
     }
 }
 
-/// Messages that are one text.
+/// The well-known message types that JSON represents as a single string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AsText {
     Time,
     Span,
-    /// The names of some fields.
+    /// A field mask.
     Fields,
 }
 
@@ -109,7 +109,7 @@ impl AsText {
     }
 }
 
-const KNOWN: &str = "its descriptor is that of the type";
+const KNOWN: &str = "the descriptor matches the type";
 
 fn text(message: &DynamicMessage) -> Option<String> {
     Some(match AsText::of(&message.descriptor())? {
