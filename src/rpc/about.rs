@@ -1,4 +1,4 @@
-//! What a call is about: the node groups, kinds and jobs that its message names, and whether a token is good for them.
+//! Extracts the node groups, kinds and jobs that a request names, and checks them against a token's scope.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use crate::jobtracker::JobTracker;
 use crate::wire::json::PROTOCOL;
 use crate::wire::{Fault, Reason};
 
-/// gRPC puts this before each message: whether it is compressed, and its length.
+/// The size of the prefix of each gRPC message: a compression flag and the length.
 pub(super) const FRAME_HEAD: usize = 5;
 
-/// What a message names.
+/// The resources that a request message names.
 #[derive(Debug, Default)]
 pub(super) struct About {
     groups: Vec<String>,
@@ -24,12 +24,12 @@ pub(super) struct About {
 }
 
 impl About {
-    /// Nothing if the message cannot be read.
+    /// Returns `None` if the message cannot be decoded.
     pub(super) fn read(service: &str, method: &str, body: &Bytes) -> Option<About> {
         let service = PROTOCOL.get_service_by_name(&format!("raftsman.v1.{service}"))?;
         let call = service.methods().find(|call| call.name() == method)?;
         let (head, message) = body.split_at_checked(FRAME_HEAD)?;
-        // Nobody is asked to compress, so who does it is not understood here.
+        // The server does not offer compression, so a compressed message is treated as undecodable.
         let is_plain = head[0] == 0 && !call.is_client_streaming();
         let message = DynamicMessage::decode(call.input(), message).ok().filter(|_| is_plain)?;
         let mut about = About::default();
@@ -66,7 +66,8 @@ impl About {
         }
     }
 
-    /// The first node group or kind that the scope does not have; something too, if nothing is named.
+    /// Describes the first node group or kind outside `scope`. A request that names no node group or job is
+    /// also outside a limited scope.
     pub(super) fn outside(&self, scope: &Scope) -> Option<String> {
         if scope.is_all() {
             return None;
@@ -75,21 +76,22 @@ impl About {
         let mut groups = self.groups.iter().chain(group_of_task);
         let has = |group: &str| NodeGroup::new(group).is_ok_and(|group| scope.has_group(&group));
         if let Some(group) = groups.find(|group| !has(group)) {
-            return Some(format!("node group {group:?}"));
+            return Some(format!("node group {group:?}; use a token whose scope includes it"));
         }
         let has_kind = |kind: &str| Kind::new(kind).is_ok_and(|kind| scope.has_kind(&kind));
         if let Some(kind) = self.kinds.iter().find(|kind| !has_kind(kind)) {
-            return Some(format!("kind {kind:?}"));
+            return Some(format!("kind {kind:?}; use a token whose scope includes it"));
         }
         let names_none = self.groups.is_empty() && self.names_no_job();
-        names_none.then(|| "all node groups; name one".into())
+        names_none.then(|| "all node groups; name one node group in the request".into())
     }
 
     pub(super) fn names_no_job(&self) -> bool {
         self.jobs.is_empty() && self.tasks.is_empty()
     }
 
-    /// Whoever names a job of others hears what he would hear if there were none.
+    /// Checks that all named jobs are within `scope`. A job outside the scope produces the same error as a
+    /// job that does not exist.
     pub(super) async fn jobs_within(&self, tracker: &JobTracker, scope: &Scope) -> Result<(), Fault> {
         if scope.is_all() {
             return Ok(());
@@ -105,12 +107,14 @@ impl About {
         if outside().is_none() {
             return Ok(());
         }
-        // It may have been submitted a moment ago, elsewhere.
+        // The job may just have been submitted through another JobTracker, so catch up with the leader and
+        // check again.
         let _as_far_as_possible = tracker.linearize(DEADLINE).await;
         match outside() {
             None => Ok(()),
             Some(job) => {
-                let text = format!("job {job} is not known, or not in a node group of this token");
+                let text = format!("job {job} does not exist or is outside this token's scope; check the id and \
+                 the token");
                 Err(Fault::not_applied(Reason::JobNotFound, text))
             }
         }
@@ -127,7 +131,7 @@ fn job_of_task(tracker: &JobTracker, (group, task): &(String, String)) -> Option
     tracker.read(|machine| machine.tables().find_job(&group, &task)).ok().flatten()
 }
 
-/// The job of an id, or of that of a run.
+/// Returns the job that a job id or a run id refers to.
 fn job_of(text: &str) -> Option<JobId> {
     text.parse::<JobId>().ok().or_else(|| text.parse::<RunId>().ok().map(|run| run.job))
 }

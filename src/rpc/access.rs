@@ -1,8 +1,9 @@
-//! Who calls, and whether he may: asked once for each request, whatever it is written in.
+//! Authentication and authorization middleware, which runs once per request for every protocol.
 //!
-//! [`find_out`] stands before the whole port and knows the caller, in whose name all that follows is done; [`permit`] stands before the gRPC services, which the HTTP API
-//! calls too, and [`behind`] before routes that are no calls. A token for some node groups may make those calls alone that name a node group, or a job of one: what names none
-//! is refused, not answered for all.
+//! [`authenticate`] wraps the whole port and identifies the caller, on whose behalf the rest of the request
+//! runs. [`authorize`] wraps the gRPC services, which the HTTP API also calls, and [`require`] protects
+//! routes that are not RPCs. A token that is limited to some node groups may only make calls that name one of
+//! these groups or one of their jobs. A call that names none is rejected.
 
 use std::sync::Arc;
 
@@ -25,10 +26,11 @@ use crate::jobtracker::{Asking, Caller, CommandError, JobTracker, Stranger};
 use crate::ports::Origin;
 use crate::wire::{Fault, Reason};
 
-/// The cookie of the console.
+/// The name of the cookie that holds the console's token.
 pub(super) const COOKIE_NAME: &str = "raftsman-token";
 
-/// Finds out who calls; what stands behind finds the [`Caller`] among the request's extensions, or why he is a stranger.
+/// Identifies the caller. Adds either the [`Caller`] or the reason why authentication failed to the request's
+/// extensions.
 pub(super) async fn find_out(
     State(tracker): State<JobTracker>,
     mut request: Request,
@@ -53,6 +55,7 @@ pub(super) async fn find_out(
     asking.during(next.run(request)).await
 }
 
+/// Returns the token from the `Authorization` header, or otherwise from the console's cookie.
 fn shown(headers: &HeaderMap) -> Option<&str> {
     let bearer = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer = bearer.and_then(|text| text.split_once(' '));
@@ -64,11 +67,11 @@ fn shown(headers: &HeaderMap) -> Option<&str> {
     })
 }
 
-/// Lets those alone to these routes who have what they need.
+/// Restricts `routes` to callers that meet the requirement.
 pub(super) fn behind(tracker: &JobTracker, need: Need, routes: Router) -> Router {
     let wants = move |State(tracker): State<JobTracker>, request: Request, next: Next| async move {
         let may = has(&request, need).and_then(|caller| match need {
-            // These tell nothing of node groups apart.
+            // These routes do not filter by node group, so they need an unscoped token.
             Need::Right(_) => caller.map_or(Ok(()), for_all),
             Need::Nothing | Need::Token | Need::Scoped(_) => Ok(()),
         });
@@ -80,7 +83,7 @@ pub(super) fn behind(tracker: &JobTracker, need: Need, routes: Router) -> Router
     routes.route_layer(from_fn_with_state(tracker.clone(), wants))
 }
 
-/// The caller, if he has what is needed; none where nothing is.
+/// Checks the requirement and returns the caller, which can be `None` only if the route is public.
 fn has(request: &Request, need: Need) -> Result<Option<&Caller>, Fault> {
     match (request.extensions().get::<Caller>(), need) {
         (caller, Need::Nothing) => Ok(caller),
@@ -93,7 +96,7 @@ fn has(request: &Request, need: Need) -> Result<Option<&Caller>, Fault> {
     }
 }
 
-/// Lets a call through to its service if its caller may make it.
+/// Passes a call on to its service if the caller is authorized to make it.
 pub(super) async fn permit(State(tracker): State<JobTracker>, request: Request, next: Next) -> Response {
     match permitted(&tracker, request).await {
         Ok(request) => {
@@ -117,17 +120,18 @@ async fn permitted(tracker: &JobTracker, request: Request) -> Result<Request, (R
         None if path.starts_with("/grpc.health.v1.Health/") => Need::Nothing,
         None => Need::Token,
     };
-    // Its tables stand still, with the tokens that were revoked since.
+    // A removed node's tables are frozen and still contain tokens that have since been revoked.
     if need != Need::Nothing && tracker.raft().is_removed() {
         return Err((request, edge::fault(CommandError::Removed)));
     }
-    // Its tables are empty: it knows neither jobs nor tokens.
+    // A node that awaits repair has empty tables, so it knows neither jobs nor tokens.
     if need != Need::Nothing && tracker.raft().awaits_repair().is_some() {
         return Err((request, edge::awaiting_repair()));
     }
     let caller = match has(&request, need) {
         Ok(caller) => caller.filter(|caller| need != Need::Nothing && !caller.scope.is_all()).cloned(),
-        // A new node has no tokens yet. UNAUTHENTICATED would stop a client for good, although another node can serve it.
+        // A new node has no tokens yet. UNAUTHENTICATED would stop a client permanently, although another
+        // node can serve it.
         Err(_)
             if tracker.look(|machine| machine.applied_index()) == 0
                 && request
@@ -156,7 +160,8 @@ async fn permitted(tracker: &JobTracker, request: Request) -> Result<Request, (R
     }
 }
 
-/// Reads the message of a call, which is one for all that come here, and looks what it is about.
+/// Buffers the request message and checks the resources that it names against the caller's scope. Only calls
+/// with a single request message reach this function.
 async fn within_scope(
     tracker: &JobTracker,
     caller: &Caller,
@@ -174,21 +179,22 @@ async fn within_scope(
     let about = About::read(service, method, &body);
     let request = Request::from_parts(head, Body::from(body));
     let not_for = |what: String| {
-        let text = format!("token {:?} is not for {what}", caller.name);
+        let text = format!("token {:?} is not authorized for {what}", caller.name);
         Fault::not_applied(Reason::PermissionDenied, text)
     };
     let needs_kind = rights::is_about_all_kinds(service, method) && !caller.scope.kinds.is_empty();
     let within = match about {
         Some(about) => match about.outside(&caller.scope) {
-            None if needs_kind && about.names_no_job() => Err(not_for("all kinds; name a job".into())),
+            None if needs_kind && about.names_no_job() => Err(not_for("all kinds; name a job in the request".into())),
             None if rights::affects_all_kinds(service, method) && !caller.scope.kinds.is_empty() => {
-                Err(not_for("all kinds, and this call affects every job of the node group".into()))
+                Err(not_for("all kinds, but this call affects every job of the node group; use a token \
+                 without a kind limit".into()))
             }
             None if rights::checks_each_job(service, method) => Ok(()),
             None => about.jobs_within(tracker, &caller.scope).await,
             Some(what) => Err(not_for(what)),
         },
-        None => Err(not_for("messages that cannot be read".into())),
+        None => Err(not_for("a request that cannot be decoded; send one uncompressed protobuf message".into())),
     };
     match within {
         Ok(()) => Ok(request),
@@ -201,26 +207,27 @@ fn may(caller: &Caller, right: Right) -> Result<(), Fault> {
         return Ok(());
     }
     let needs = match right {
-        Right::See => "may read",
-        Right::Submit => "may submit",
-        Right::Work => "is a TaskTracker's",
-        Right::Operate => "is an operator's",
-        Right::Administer => "is an admin's",
+        Right::See => "has the role viewer, submitter, operator or admin",
+        Right::Submit => "has the role submitter, operator or admin",
+        Right::Work => "has the role tasktracker or admin",
+        Right::Operate => "has the role operator or admin",
+        Right::Administer => "has the role admin",
     };
-    let text = format!("token {:?} has the role {}; this needs one that {needs}", caller.name, caller.role);
+    let text = format!("token {:?} has the role {}; this call requires a token that {needs}", caller.name, caller.role);
     Err(Fault::not_applied(Reason::PermissionDenied, text))
 }
 
-/// For what cannot tell node groups apart.
+/// Requires an unscoped token, for calls that cannot filter by node group.
 fn for_all(caller: &Caller) -> Result<(), Fault> {
     if caller.scope.is_all() {
         return Ok(());
     }
-    let text = format!("token {:?} is for some node groups, and this is about all of them", caller.name);
+    let text = format!("token {:?} is limited to some node groups or kinds, but this call covers all of them; use \
+     an unscoped token", caller.name);
     Err(Fault::not_applied(Reason::PermissionDenied, text))
 }
 
-/// In the words of who asks.
+/// Builds the error response in the protocol of the request, gRPC or HTTP.
 fn answer(tracker: &JobTracker, request: &Request, fault: &Fault) -> Response {
     note(tracker, fault);
     let media_type = request.headers().get(CONTENT_TYPE).map(|value| value.as_bytes()).unwrap_or_default();
@@ -230,7 +237,7 @@ fn answer(tracker: &JobTracker, request: &Request, fault: &Fault) -> Response {
     http::refused(fault).into_response()
 }
 
-/// Counts who is turned away, by where he calls from.
+/// Counts a denied request by its source address.
 fn note(tracker: &JobTracker, fault: &Fault) {
     if ![Reason::Unauthenticated, Reason::PermissionDenied, Reason::JobNotFound].contains(&fault.reason) {
         return;
@@ -246,18 +253,19 @@ pub(super) fn denied(tracker: &JobTracker, text: impl Into<String>) -> Status {
     fault.into()
 }
 
-/// For calls that can ask about a node group or about a JobTracker, which belongs to none.
+/// Requires an unscoped token. Used by calls that can target a JobTracker, which belongs to no node group.
 pub(super) fn check_unscoped(tracker: &JobTracker) -> Result<(), Status> {
     if Asking::scope().is_all() {
         return Ok(());
     }
     Err(denied(
         tracker,
-        "the token is limited to some node groups or kinds; a JobTracker needs one without limits",
+        "the token is limited to some node groups or kinds; use an unscoped token to query a \
+         JobTracker",
     ))
 }
 
-/// For handlers that look at the node group themselves.
+/// Checks that the caller's scope includes `group`. Used by handlers that do their own scope check.
 pub(super) fn check_group<T>(
     tracker: &JobTracker,
     request: &tonic::Request<T>,
@@ -267,10 +275,11 @@ pub(super) fn check_group<T>(
     if NodeGroup::new(group).is_ok_and(|group| caller.scope.has_group(&group)) || caller.scope.is_all() {
         return Ok(());
     }
-    Err(denied(tracker, format!("token {:?} is not for node group {group:?}", caller.name)))
+    Err(denied(tracker, format!("token {:?} is not authorized for node group {group:?}; use a token whose scope includes it", caller.name)))
 }
 
-/// The kinds that a call is about whose caller asked for these, or for all by naming none.
+/// Returns the kinds that a call may cover: the requested kinds, or all kinds in the caller's scope if none
+/// were requested.
 pub(super) fn kinds<T>(
     tracker: &JobTracker,
     request: &tonic::Request<T>,
@@ -282,7 +291,7 @@ pub(super) fn kinds<T>(
     };
     let is_outside = |kind: &&String| !Kind::new(kind.as_str()).is_ok_and(|kind| scope.has_kind(&kind));
     if let Some(kind) = asked.iter().find(is_outside) {
-        return Err(denied(tracker, format!("token {name:?} is not for kind {kind:?}")));
+        return Err(denied(tracker, format!("token {name:?} is not authorized for kind {kind:?}; use a token whose scope includes it")));
     }
     let all = || scope.kinds.iter().map(ToString::to_string).collect();
     Ok(if asked.is_empty() { all() } else { asked.to_vec() })

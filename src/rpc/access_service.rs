@@ -1,4 +1,4 @@
-//! `AccessService`: tokens are made, listed and revoked, and callers hear who they are.
+//! `AccessService`: creates, lists and revokes tokens, and reports the caller's identity.
 
 use tonic::{Request, Response, Status};
 
@@ -11,7 +11,7 @@ use crate::machine::{Command, Machine, Reply, level};
 use crate::wire::pb::access_service_server::AccessService;
 use crate::wire::{Fault, Reason, pb, read_duration, timestamp};
 
-/// More would not be looked after by anybody.
+/// The maximum number of tokens. An operator could not realistically manage more.
 const TOKENS_MAX: usize = 10_000;
 
 pub(super) struct Tokens(pub(super) JobTracker);
@@ -68,9 +68,9 @@ impl AccessService for Tokens {
     }
 }
 
-/// Makes the token by which everything begins.
+/// Creates the cluster's first admin token and returns its secret.
 pub(super) async fn create_first(tracker: &JobTracker) -> Result<String, Status> {
-    let name = Identity::new("first").expect("it is short");
+    let name = Identity::new("first").expect("the name is valid");
     let new = |hash| NewToken {
         name,
         role: Role::Admin,
@@ -91,7 +91,7 @@ async fn create(
     linearize(tracker).await?;
     at_level(tracker, level::TOKENS, "tokens")?;
     if tracker.look(|machine| machine.tables().indexes().tokens().count()) >= TOKENS_MAX {
-        let text = format!("there are {TOKENS_MAX} tokens; revoke some");
+        let text = format!("the cluster has reached its limit of {TOKENS_MAX} tokens; revoke unused tokens");
         return Err(Fault::not_applied(Reason::Busy, text).into());
     }
     let text = TokenText::draw();
@@ -99,7 +99,7 @@ async fn create(
     let row = TokenRow { token: new.clone(), created: tracker.now(), used: None };
     let (done, _) = set(tracker, asked, SetToken::Create(text.id.clone(), new)).await?;
     if done.replayed {
-        // What was told then cannot be told again: nobody has it any more.
+        // A retry cannot return the secret again, because only its hash is stored.
         return Ok(pb::CreateTokenResponse { committed: committed(&done), ..Default::default() });
     }
     Ok(pb::CreateTokenResponse {
@@ -153,7 +153,7 @@ fn new_token(
     let now = tracker.look(Machine::now).max(tracker.now());
     let expires = request.lifetime.map(|lifetime| match read_duration(lifetime) {
         Ok(lifetime) if !lifetime.is_zero() => Ok(now + lifetime),
-        Ok(_) => Err(FieldError::new("lifetime", "is 0; leave it out for a token that lasts")),
+        Ok(_) => Err(FieldError::new("lifetime", "is 0; omit it for a token that never expires")),
         Err(problem) => Err(FieldError::new("lifetime", problem)),
     });
     match (role, name, expires.transpose()) {

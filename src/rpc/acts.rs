@@ -1,5 +1,5 @@
-//! What is done to jobs and runs by hand: terminate, retry, dismiss, suspend, resume, trigger, delete. Wire to domain, one call,
-//! domain to wire.
+//! Handlers for manual operations on jobs and runs: terminate, retry, dismiss, suspend, resume, trigger and
+//! delete.
 
 use tonic::Status;
 
@@ -78,7 +78,7 @@ pub(super) fn retry_outcome(done: &Committed) -> Result<pb::RetryOutcome, Status
     }
 }
 
-/// A run, or the last dead one of a job.
+/// Parses the target of a retry: a run, or the last dead run of a job.
 pub(super) fn retry_of(request: &pb::RetryRequest) -> Result<RetryOf, Status> {
     use pb::retry_request::LastDeadOf;
     let (id, task) = match request.last_dead_of.clone() {
@@ -97,7 +97,7 @@ fn run_ref(run_id: &str, job_id: Option<String>, task: Option<pb::TaskKey>) -> R
         return parse_id("run_id", run_id).map(RunRef::Id).map_err(|e| wrong(vec![e]));
     }
     if !run_id.is_empty() {
-        let problem = "is given together with a job; give one of them";
+        let problem = "cannot be combined with a job id or task; give only one of them";
         return Err(wrong(vec![FieldError::new("run_id", problem)]));
     }
     job_ref(job_id, task).map(RunRef::LastDead)
@@ -133,16 +133,18 @@ pub(super) async fn dismiss(
     })
 }
 
+/// Checks that the cluster supports dismissing runs.
+///
 /// # Errors
-/// Below the feature level that introduced dismissals.
+/// If the feature level is below the one that introduced dismissals.
 pub(super) fn may_dismiss(tracker: &JobTracker) -> Result<(), Status> {
-    at_level(tracker, level::EXTENSIONS, "how to dismiss a run")
+    at_level(tracker, level::EXTENSIONS, "dismissing a run")
 }
 
-/// Suspend, Resume, Trigger and Delete ask for the same fields.
+/// Defines the request parser for Suspend, Resume, Trigger or Delete, which have the same fields.
 macro_rules! on_job {
     ($parse:ident, $request:ident, $target:ident, $call:literal) => {
-        /// What a call asks for, checked.
+        /// Validates the request and converts it into the command's arguments.
         pub(super) fn $parse(mut request: pb::$request) -> Result<OnJob, Status> {
             let (id, task) = match request.target.clone() {
                 Some(pb::$target::Target::JobId(id)) => (Some(id), None),
@@ -151,7 +153,7 @@ macro_rules! on_job {
             };
             let job: JobRef = job_ref(id, task)?;
             let Ok(expected_revision) = u32::try_from(request.expected_revision) else {
-                let problem = format!("is {}; no job has it", request.expected_revision);
+                let problem = format!("is {}, which is out of range; give the job's current revision", request.expected_revision);
                 return Err(wrong(vec![FieldError::new("expected_revision", problem)]));
             };
             let reason = reason(&request.reason)?;
@@ -166,7 +168,7 @@ on_job!(resume_of, ResumeRequest, resume_request, "resume");
 on_job!(trigger_of, TriggerRequest, trigger_request, "trigger");
 on_job!(delete_of, DeleteRequest, delete_request, "delete");
 
-/// The answer, if it is one to an act on a job.
+/// Extracts the result of a job operation from the reply, or converts any other reply into an error.
 fn answer(done: &Committed) -> Result<&ActAnswer, Status> {
     match &done.reply {
         Reply::Acted(answer) => Ok(answer),
@@ -227,16 +229,17 @@ pub(super) async fn resume(
     })
 }
 
-/// When something of a resumed job falls due.
+/// When a resumed job is next due.
 enum Next {
     At(Timestamp),
-    /// It is due already, or was told by an earlier call.
+    /// The job is already due, or an earlier call has reported the time.
     Unknown,
-    /// Nothing runs, and its calendar has no instant left: it ends with its next plan.
+    /// The job has no active run and its schedule has no further occurrence, so the next plan ends it.
     Never,
 }
 
-/// The machine knows no calendar, so that this is asked here: a cron's plan comes a moment later.
+/// Computes the next due time here, because the state machine has no calendar and a cron job is planned only
+/// a moment later.
 fn next_of(machine: &Machine, id: JobId) -> Result<Next, BaseError> {
     let Some(view) = machine.tables().job_view(id)? else { return Ok(Next::Unknown) };
     if let Some(at) = views::next_time(&view) {

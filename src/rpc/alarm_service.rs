@@ -1,4 +1,4 @@
-//! `AlarmService`: what is wrong, since when, who was told; silences and test notifications.
+//! `AlarmService`: lists alarms and their notifications, manages silences and sends test notifications.
 
 use tonic::{Request, Response, Status};
 
@@ -14,7 +14,7 @@ use crate::machine::{Command, Reply};
 use crate::wire::pb::alarm_service_server::AlarmService;
 use crate::wire::{pb, read_duration, timestamp};
 
-/// A silence that outlives the memory of whoever asked for it hides what it should not.
+/// The maximum duration of a silence. A longer one is likely to be overlooked and to hide real problems.
 const SILENCE_MAX: Millis = Millis::from_secs(90 * 24 * 3600);
 
 pub(super) struct Alarms(pub(super) JobTracker);
@@ -90,7 +90,7 @@ async fn test(tracker: JobTracker, target: String) -> Result<pb::TestTargetRespo
     Ok(pb::TestTargetResponse { delivered: error.is_empty(), error, node })
 }
 
-/// Of a command that has nothing to say.
+/// Checks the reply of a command that returns no data.
 fn done(done: Committed) -> Result<Committed, Status> {
     match &done.reply {
         Reply::Done => Ok(done),
@@ -101,11 +101,11 @@ fn done(done: Committed) -> Result<Committed, Status> {
 
 fn until(span: Option<prost_types::Duration>, now: Timestamp) -> Result<Timestamp, FieldError> {
     let problem = |problem: String| FieldError::new("span", problem);
-    let span = span.ok_or_else(|| problem("is missing; say for how long".into()))?;
+    let span = span.ok_or_else(|| problem("is missing; give the duration of the silence".into()))?;
     match read_duration(span) {
         Ok(span) if !span.is_zero() && span <= SILENCE_MAX => Ok(now + span),
-        Ok(span) => Err(problem(format!("is {span}; more than zero, at most 90 days"))),
-        Err(_) => Err(problem("is out of bounds; more than zero, at most 90 days".into())),
+        Ok(span) => Err(problem(format!("is {span}; must be more than zero and at most 90 days"))),
+        Err(_) => Err(problem("is out of range; must be more than zero and at most 90 days".into())),
     }
 }
 
@@ -130,10 +130,10 @@ fn silence_command(
 }
 
 impl Alarms {
-    /// The command, if it is one and all JobTrackers know its rule.
+    /// Returns the command if it is valid and all JobTrackers support its alarm rule.
     fn known(&self, silence: Result<Command, Vec<FieldError>>) -> Result<Command, Status> {
         let silence = silence.map_err(wrong)?;
-        at_level(&self.0, silence.level(), "this alarm")?;
+        at_level(&self.0, silence.level(), "this alarm rule")?;
         Ok(silence)
     }
 

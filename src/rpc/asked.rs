@@ -1,7 +1,7 @@
-//! By what a call that changes something is known when it comes again, if its command does not carry that: calls on node
-//! groups, TaskTrackers, alarms, limits and feedback.
+//! Idempotency keys for mutating calls whose commands have no key field: calls on node groups, TaskTrackers,
+//! alarms, limits and feedback.
 //!
-//! Whoever gives no id gets one here, so that nothing on the way to the leader does the same twice.
+//! A request without a key gets a random one, so that retries on the way to the leader cannot apply it twice.
 
 use tonic::Status;
 
@@ -12,7 +12,7 @@ use crate::machine::Command;
 use crate::machine::command::{Fingerprint, RequestKey};
 use crate::wire::pb;
 
-/// A request and what it asks for.
+/// A request id and the fingerprint of the request's content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Asked {
     id: RequestId,
@@ -20,13 +20,14 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    /// `call` and `request`, which is without its key, are what it asks for.
+    /// Builds the key. The fingerprint covers `call` and `request`, from which the caller has removed the
+    /// idempotency field.
     pub(super) fn of(
         idempotency: Option<pb::Idempotency>,
         call: &str,
         request: &impl prost::Message,
     ) -> Result<Asked, Status> {
-        let id = |text: String| RequestId::new(text).expect("it is short and printable");
+        let id = |text: String| RequestId::new(text).expect("the generated id is short and printable");
         Ok(match request_key(idempotency, call, request)? {
             RequestKey::Id { id, asks } => Asked { id, asks },
             RequestKey::Session { client, sequence, asks } => {
@@ -39,35 +40,36 @@ impl Asked {
         })
     }
 
-    /// For an act that is no command.
+    /// Converts the key for an operation that does not go through the log as a command.
     pub(super) fn named(self, tracker: &JobTracker) -> Named {
         let window = tracker.look(|machine| machine.tables().meta().limits.request_window).into();
         Named { id: self.id, asks: self.asks, window }
     }
 
-    /// Proposes the command of a request that needs only one.
+    /// Proposes the command of a request that consists of a single command.
     pub(super) async fn command(&self, tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
         self.step(0).propose(tracker, command).await
     }
 
-    /// One of the commands of a request that may need several, numbered from 0. The same call makes them in the same order.
+    /// Derives the key for one command of a multi-command request. Steps are numbered from 0, and a retry
+    /// must propose them in the same order.
     pub(super) fn step(&self, number: u32) -> Step {
         let Asked { id, asks } = self.clone();
         if number == 0 {
             return Step(RequestKey::Id { id, asks });
         }
         let whole = Fingerprint::of("step", id.as_str().as_bytes()).to_u64();
-        let id = RequestId::new(format!("{whole:016x}#{number}")).expect("it is short and printable");
+        let id = RequestId::new(format!("{whole:016x}#{number}")).expect("the derived id is short and printable");
         Step(RequestKey::Id { id, asks })
     }
 }
 
-/// One command of a request.
+/// The idempotency key of one command of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Step(RequestKey);
 
 impl Step {
-    /// For a call that reads it as any client's.
+    /// Returns the key in wire form, for a handler that parses it like a client's key.
     pub(super) fn idempotency(&self) -> Option<pb::Idempotency> {
         let RequestKey::Id { id, .. } = &self.0 else { return None };
         Some(pb::Idempotency { request_id: id.to_string(), ..pb::Idempotency::default() })
@@ -84,7 +86,7 @@ mod tests {
 
     fn asked(idempotency: pb::Idempotency, group: &str) -> Asked {
         let request = pb::ResumeGroupRequest { node_group: group.into(), ..Default::default() };
-        Asked::of(Some(idempotency), "resume_group", &request).expect("it is right")
+        Asked::of(Some(idempotency), "resume_group", &request).expect("the key is valid")
     }
 
     #[test]
@@ -103,7 +105,7 @@ mod tests {
     fn each_step_is_known_by_itself() {
         let id = "x".repeat(64);
         let asked = asked(pb::Idempotency { request_id: id.clone(), ..Default::default() }, "g");
-        let Step(RequestKey::Id { id: first, .. }) = asked.step(0) else { panic!("it has an id") };
+        let Step(RequestKey::Id { id: first, .. }) = asked.step(0) else { panic!("a step has a request id") };
         assert_eq!(first.as_str(), id);
         assert_eq!(asked.step(1), asked.step(1));
         assert_ne!(asked.step(1), asked.step(2));

@@ -1,4 +1,4 @@
-//! Streams that are at the leader: where it is, and the hello that comes first.
+//! Helpers for streams that the leader serves: locating the leader, and reading the initial hello message.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::wire::{Fault, Reason};
 
 /// How long a stream waits for a leader to be known.
 const LEADER_WITHIN: Duration = Duration::from_secs(2);
-/// A stream whose hello does not come is closed.
+/// A stream is closed if its hello does not arrive within this time.
 const HELLO_WITHIN: Duration = Duration::from_secs(5);
 
 /// Where the leader is.
@@ -26,7 +26,8 @@ pub(super) fn not_leader(text: &str) -> Status {
     Fault::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50)).into()
 }
 
-/// This node, if it leads, else the node that does. A leader that is being elected, or recovers, is waited for.
+/// Returns this node if it is the leader, and otherwise the remote leader. Waits briefly during an election
+/// or while a new leader recovers.
 pub(super) async fn place(tracker: &JobTracker) -> Result<Place, Status> {
     let (mut here, mut leadership) = (tracker.watch_leader(), tracker.leadership());
     let within = tokio::time::sleep(LEADER_WITHIN);
@@ -40,21 +41,21 @@ pub(super) async fn place(tracker: &JobTracker) -> Result<Place, Status> {
             return Ok(Place::At(leader));
         }
         tokio::select! {
-            // A node that stops has no more news, and is no reason to look again at once.
+            // A stopping node closes these channels. Matching only `Ok` prevents a busy loop.
             Ok(()) = here.changed() => {}
             Ok(()) = leadership.changed() => {}
-            () = &mut within => return Err(not_leader("no leader is known")),
+            () = &mut within => return Err(not_leader("this JobTracker currently knows no leader; retry")),
         }
     }
 }
 
-/// The first message, which `hello` reads.
+/// Receives the first message of a stream and extracts the hello from it with `hello`.
 pub(super) async fn greeting<Message, Hello>(
     messages: &mut Streaming<Message>,
     hello: impl FnOnce(Message) -> Option<Hello>,
 ) -> Result<Hello, Status> {
     let missing = |problem: &str| wrong(vec![FieldError::new("hello", problem)]);
     let first = tokio::time::timeout(HELLO_WITHIN, messages.message()).await;
-    let first = first.map_err(|_| missing("did not come within 5s"))??;
-    first.and_then(hello).ok_or_else(|| missing("is missing; it is the first message of a stream"))
+    let first = first.map_err(|_| missing("did not arrive within 5s; send it as soon as the stream is open"))??;
+    first.and_then(hello).ok_or_else(|| missing("is missing; it must be the first message of the stream"))
 }

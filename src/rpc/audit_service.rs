@@ -1,4 +1,4 @@
-//! `AuditService`: who changed what.
+//! `AuditService`: lists the records of the audit log.
 
 use tonic::{Request, Response, Status};
 
@@ -22,7 +22,7 @@ impl AuditService for Audit {
         request: Request<pb::ListAuditRequest>,
     ) -> Result<Response<pb::ListAuditResponse>, Status> {
         let request = request.into_inner();
-        at_level(&self.0, level::AUDIT, "the audit")?;
+        at_level(&self.0, level::AUDIT, "the audit log")?;
         let filter = filter(&request)?;
         let same = pb::ListAuditRequest {
             page_size: 0,
@@ -80,7 +80,7 @@ fn record(view: &AuditView) -> pb::AuditRecord {
     }
 }
 
-/// What came of it; empty if the words for the act say all.
+/// Describes the result of an audited operation. Returns an empty string if the action's name is sufficient.
 fn outcome(deed: &Deed) -> String {
     match deed {
         Deed::Job(_, deed) => match deed {
@@ -89,21 +89,21 @@ fn outcome(deed: &Deed) -> String {
             | JobDeed::Resumed
             | JobDeed::Deleted
             | JobDeed::Dismissed(_) => String::new(),
-            JobDeed::CancelRequested | JobDeed::Terminated(_) => "what executes was asked to stop".into(),
+            JobDeed::CancelRequested | JobDeed::Terminated(_) => "running executions were asked to stop".into(),
             JobDeed::Retried(run) | JobDeed::Triggered(run) => format!("runs as {run}"),
             JobDeed::Updated(revision) => format!("has revision {revision}"),
             JobDeed::Replaced(revision) => format!("was replaced and has revision {revision}"),
         },
         Deed::Group(_, deed) => match deed {
             GroupDeed::Paused | GroupDeed::Resumed | GroupDeed::Deleted => String::new(),
-            GroupDeed::FeedbackRetried(count) => format!("{count} are told again"),
+            GroupDeed::FeedbackRetried(count) => format!("{count} were queued for redelivery"),
             GroupDeed::FeedbackDropped(count) => format!("{count} were dropped"),
         },
         Deed::TaskTracker(_, _, deed) => match deed {
-            TaskTrackerDeed::Drained { leave: true } => "its process ends".into(),
+            TaskTrackerDeed::Drained { leave: true } => "its process was asked to exit".into(),
             TaskTrackerDeed::Drained { leave: false } | TaskTrackerDeed::Undrained => String::new(),
-            TaskTrackerDeed::Slots(Some(slots)) => format!("has {slots} slots"),
-            TaskTrackerDeed::Slots(None) => "has its own slots".into(),
+            TaskTrackerDeed::Slots(Some(slots)) => format!("concurrency set to {slots}"),
+            TaskTrackerDeed::Slots(None) => "concurrency override removed".into(),
         },
         Deed::Token(_, TokenDeed::Created { name, role, scope, expires }) => {
             token(name.as_str(), *role, scope, *expires)

@@ -1,5 +1,5 @@
-//! Keeps a bulk action from doing more than its caller selected: it neither repeats a retry nor deletes a live job
-//! through one of its runs. The guards are reads, so they hold at every feature level.
+//! Keeps a bulk action from doing more than its caller selected: it neither repeats a retry nor deletes an
+//! active job through one of its runs. The guards are reads, so they hold at every feature level.
 
 use tonic::Status;
 
@@ -43,7 +43,7 @@ pub(super) async fn retry(tracker: &JobTracker, request: pb::RetryRequest) -> Re
     })
 }
 
-/// Deletes the job of a run if the job has ended, or if the run is the live run of a one-shot job.
+/// Deletes the job of a run if the job has ended, or if the run is the active run of a one-shot job.
 pub(super) async fn delete_job_of(
     tracker: &JobTracker,
     run: RunId,
@@ -60,7 +60,7 @@ pub(super) async fn delete_job_of(
     })
 }
 
-/// Checks the named run, or else the job's last dead one.
+/// Checks whether the named run, or by default the job's last dead run, was already retried or dismissed.
 fn resolved(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, BaseError> {
     let run = if run.is_some() { run } else { rows.last_dead_run(job)? };
     Ok(match run.map(|run| rows.resolution(run)).transpose()?.flatten() {
@@ -79,8 +79,8 @@ fn job_outlives(rows: &Rows<'_>, run: RunId) -> Result<Skipped, BaseError> {
     Ok((!is_whole_job && !has_ended).then_some("JOB_IS_LIVE"))
 }
 
-/// Evaluates a guard on a job. A repeated request passes, to get its first response. So does a job that is unknown or outside the
-/// caller's scope, which the command itself rejects.
+/// Evaluates a guard on a job. A retried request passes, so that it gets its original response. A job that is
+/// unknown or outside the caller's scope also passes, because the command itself rejects it.
 async fn check(
     tracker: &JobTracker,
     job: JobId,

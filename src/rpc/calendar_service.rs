@@ -1,4 +1,4 @@
-//! `CalendarService`: when a cron would fire, by the code that schedules.
+//! `CalendarService`: previews the occurrences of a cron expression, using the same code as the scheduler.
 
 use tonic::{Request, Response, Status};
 
@@ -9,7 +9,7 @@ use crate::jobtracker::JobTracker;
 use crate::wire::pb::calendar_service_server::CalendarService;
 use crate::wire::{pb, read_timestamp, timestamp};
 
-/// The most instants of one preview.
+/// The maximum number of occurrences in one preview.
 const INSTANTS_MAX: usize = 1000;
 const INSTANTS_DEFAULT: usize = 10;
 
@@ -22,7 +22,7 @@ impl CalendarService for Calendar {
         request: Request<pb::PreviewCronRequest>,
     ) -> Result<Response<pb::PreviewCronResponse>, Status> {
         let request = request.into_inner();
-        let cron = request.cron.ok_or_else(|| wrong(vec![FieldError::new("cron", "is missing")]))?;
+        let cron = request.cron.ok_or_else(|| wrong(vec![FieldError::new("cron", "is missing; give a cron expression")]))?;
         let cron = typed(&schedule(cron)).map_err(wrong)?;
         let after = match request.after_time {
             Some(at) => {
@@ -44,7 +44,7 @@ impl CalendarService for Calendar {
     }
 }
 
-/// The same defaults as a submitted job's; the calendar checks expression and zone.
+/// Applies the same defaults as for a submitted job. The calendar validates the expression and the time zone.
 pub(super) fn schedule(cron: pb::CronSchedule) -> CronSchedule {
     let dst = cron.dst().to_domain().unwrap_or_default();
     let time_zone = if cron.time_zone.is_empty() { "UTC".to_owned() } else { cron.time_zone };

@@ -1,7 +1,9 @@
-//! Counts the calls of the client port for Prometheus: which, over which protocol, how they ended and how long they took.
+//! Prometheus metrics for the calls on the client port: counts by method, protocol and status code, and
+//! latency histograms.
 //!
-//! Calls over gRPC and over HTTP go through the same services, so both are counted there, by gRPC's names and codes. There is a
-//! fixed set of numbers for each call of the protocol, whoever makes it. Not here: pages, probes, and what was no call.
+//! gRPC and HTTP calls go through the same services, so both are counted there, with gRPC's method names and
+//! codes. The set of series is fixed by the protocol and does not depend on the callers. Pages, probes and
+//! unknown paths are not counted.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -23,7 +25,7 @@ use crate::wire::json::PROTOCOL;
 const CALLS: &str = "raftsman_calls_total";
 const SECONDS: &str = "raftsman_call_seconds";
 
-/// gRPC's codes by their numbers.
+/// The names of the gRPC status codes, indexed by number.
 const CODES: [&str; 17] = [
     "OK",
     "CANCELLED",
@@ -44,7 +46,8 @@ const CODES: [&str; 17] = [
     "UNAUTHENTICATED",
 ];
 
-/// The buckets: as Prometheus is told them, and in microseconds. A submit waits for a disk, some calls for news.
+/// The histogram's upper bounds, as `le` labels and in microseconds. The range covers submits, which wait for
+/// a disk, and long polls.
 const BUCKETS: [(&str, u64); 10] = [
     ("0.001", 1_000),
     ("0.0025", 2_500),
@@ -58,7 +61,7 @@ const BUCKETS: [(&str, u64); 10] = [
     ("30", 30_000_000),
 ];
 
-/// How a call came.
+/// The protocol over which a call arrived.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Over {
     Grpc,
@@ -69,14 +72,14 @@ impl Over {
     const ALL: [(Over, &str); 2] = [(Over::Grpc, "grpc"), (Over::Http, "http")];
 }
 
-/// All calls of a port since it was opened.
+/// The counters of all calls since the port was opened, by path and protocol.
 #[derive(Debug)]
 pub(super) struct Called(BTreeMap<String, [Counts; 2]>);
 
 #[derive(Debug, Default)]
 struct Counts {
     codes: [AtomicU64; CODES.len()],
-    /// Each without those below it; what took longer than all is only in `codes`.
+    /// Non-cumulative bucket counts. A call slower than the last bound is counted only in `codes`.
     buckets: [AtomicU64; BUCKETS.len()],
     micros: AtomicU64,
 }
@@ -101,12 +104,12 @@ impl Called {
         Arc::new(Called(calls.map(|call| (path(call), Default::default())).collect()))
     }
 
-    /// `services`, whose calls are counted as those that came over this protocol.
+    /// Wraps `services` so that their calls are counted under the given protocol.
     pub(super) fn counting(self: &Arc<Called>, services: Router, over: Over) -> Router {
         services.layer(from_fn_with_state((Arc::clone(self), over), count))
     }
 
-    /// As Prometheus reads it.
+    /// Renders the metrics in the Prometheus text format.
     pub(super) fn render(&self) -> String {
         let mut text = String::new();
         let all = || {
@@ -132,7 +135,7 @@ impl Called {
                 so_far += bucket.load(Relaxed);
                 line(&mut text, format_args!("{SECONDS}_bucket{{{labels},le=\"{most}\"}} {so_far}"));
             }
-            // Read after the buckets, so never less than they add up to.
+            // The count is read after the buckets, so it is never less than their sum.
             let count: u64 = counts.codes.iter().map(|code| code.load(Relaxed)).sum();
             line(&mut text, format_args!("{SECONDS}_bucket{{{labels},le=\"+Inf\"}} {count}"));
             let seconds = Duration::from_micros(counts.micros.load(Relaxed)).as_secs_f64();
@@ -144,16 +147,17 @@ impl Called {
 }
 
 fn head(text: &mut String, name: &str) {
-    let metric = METRICS.iter().find(|metric| metric.name == name).expect("docs/reference/metrics.md has it");
+    let metric = METRICS.iter().find(|metric| metric.name == name).expect("the metric is listed in METRICS");
     line(text, format_args!("# HELP {name} {}", metric.meaning));
     line(text, format_args!("# TYPE {name} {}", metric.sort));
 }
 
 fn line(text: &mut String, line: std::fmt::Arguments<'_>) {
-    writeln!(text, "{line}").expect("a String takes everything");
+    writeln!(text, "{line}").expect("writing to a String cannot fail");
 }
 
-/// A call that is dropped was given up by its caller.
+/// Records a call when it is dropped. A call that is dropped before its response counts as cancelled by the
+/// caller.
 struct UnderWay<'a> {
     counts: &'a Counts,
     began: Instant,
@@ -174,7 +178,8 @@ async fn count(State((called, over)): State<(Arc<Called>, Over)>, request: Reque
     response
 }
 
-/// With its head an answer says whether it is a refusal. A stream is counted by how it began.
+/// Reads the status code from the response headers, which carry it for a rejected call. A stream is counted
+/// by how it started.
 fn code(response: &Response) -> Code {
     match response.headers().get("grpc-status") {
         Some(code) => Code::from_bytes(code.as_bytes()),

@@ -1,6 +1,7 @@
-//! `ClusterService`: who belongs to the cluster, how each stands, and changes of both.
+//! `ClusterService`: cluster status, membership changes, leadership transfer and other cluster-wide
+//! operations.
 //!
-//! Any JobTracker answers; what only the leader can do is passed on to it, one hop.
+//! Any JobTracker accepts these calls. Calls that need the leader are forwarded to it, over at most one hop.
 
 use std::time::Duration;
 
@@ -23,17 +24,17 @@ use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 use crate::wire::pb::cluster_service_server::ClusterService;
 use crate::wire::{Fault, Reason, duration, pb, timestamp};
 
-/// How long another JobTracker may take to say how it stands.
+/// The timeout for a status request to another JobTracker.
 const ASK_WITHIN: Duration = Duration::from_millis(800);
-/// The same over a new connection, which takes three round trips with TLS.
+/// The timeout for the first request over a new connection, which takes three round trips with TLS.
 const GREET_WITHIN: Duration = Duration::from_secs(2);
-/// A member that has not answered the leader for so long counts as gone.
+/// A member that has not responded to the leader for this long counts as unreachable.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// How long a node may take to hear who leads now.
+/// How long a node waits to learn of the new leader.
 const HEAR_WITHIN: Duration = Duration::from_secs(2);
 
-/// The node, and what whoever makes its cluster holds.
+/// The service's state: the node, and the lock that serializes `Init` calls.
 pub(super) struct Cluster(pub(super) JobTracker, pub(super) Mutex<()>);
 
 #[tonic::async_trait]
@@ -234,10 +235,11 @@ impl Cluster {
         checked.map_err(|broken| Fault::not_applied(Reason::NodeNotFound, broken.to_string()).into())
     }
 
-    /// A node that has just given the leadership away may hear of its successor a moment later.
+    /// Returns the current leader. A node that has just transferred the leadership may learn of its successor
+    /// a moment later.
     async fn leads_now(&self) -> pb::TransferLeaderResponse {
         let mut leadership = self.0.leadership();
-        // After that it says what it knows: nobody.
+        // After the timeout, the response reports that no leader is known.
         let _ = tokio::time::timeout(HEAR_WITHIN, leadership.wait_for(|seen| seen.leader.is_some())).await;
         let seen = leadership.borrow().clone();
         let leader = seen.leader.map(|leader| address(&Member { id: leader.id, node: leader.node }));
@@ -295,7 +297,8 @@ impl Cluster {
         let found =
             members.find(|member| member.node.name == name_or_id || member.id.to_string() == name_or_id);
         found.map(|member| member.id).ok_or_else(|| {
-            let text = format!("no member is called {name_or_id:?}");
+            let text = format!("the cluster has no member with the name or id {name_or_id:?}; `raftsman cluster \
+             status` lists the members");
             Fault::not_applied(Reason::NodeNotFound, text).into()
         })
     }
@@ -310,21 +313,24 @@ impl Cluster {
         // A new leader first needs responses to its heartbeats.
         soon(|| self.0.raft().best_successor()).await;
         self.0.raft().live_successor().await.ok_or_else(|| {
-            Fault::not_applied(Reason::NodeNotFound, "no other voter answers that could take over").into()
+            Fault::not_applied(Reason::NodeNotFound, "cannot transfer the leadership: no other voter is reachable; check `raftsman \
+             cluster status`").into()
         })
     }
 
-    /// A leader that waits for a successor takes nothing more, so it must not wait for one that is gone.
+    /// Finds a member that is reachable and can take over. A leader accepts no commands during a transfer, so
+    /// it must not wait for an unreachable successor.
     async fn find_live(&self, wanted: &str) -> Result<NodeId, Status> {
         let node = self.find(wanted)?;
         let replicates = soon(|| answers(&self.0.raft().metrics(), node).then_some(())).await.is_some();
         (replicates && self.0.raft().can_take_over(node).await).then_some(node).ok_or_else(|| {
-            let text = format!("{wanted} does not answer, so it cannot take over");
+            let text = format!("cannot transfer the leadership to {wanted}: it does not respond; check `raftsman \
+             cluster status` or choose another voter");
             Fault::not_applied(Reason::NodeNotFound, text).into()
         })
     }
 
-    /// Their names, in order.
+    /// Returns the sorted names of the voters.
     fn voters(&self) -> Vec<String> {
         let voters = self.0.raft().metrics().voters;
         let mut names: Vec<_> = voters.into_iter().map(|member| member.node.name).collect();
@@ -332,7 +338,7 @@ impl Cluster {
         names
     }
 
-    /// The voters that would be left must have a majority that answers.
+    /// Checks that a majority of the remaining voters would be reachable without `node`.
     async fn check_majority_without(&self, node: NodeId) -> Result<(), Status> {
         let count = || {
             let metrics = self.0.raft().metrics();
@@ -342,12 +348,14 @@ impl Cluster {
         let enough = soon(|| Some(count()).filter(|(alive, left)| alive * 2 > *left)).await;
         enough.map(drop).ok_or_else(|| {
             let (alive, left) = count();
-            let text = format!("{alive} of the {left} voters that would be left answer");
+            let text = format!("only {alive} of the {left} remaining voters are reachable, which is not a \
+             majority; restore or add voters first");
             Fault::not_applied(Reason::MajorityAtRisk, text).into()
         })
     }
 
-    /// A connection to the leader, if it is another node and the call did not come from one.
+    /// Connects to the leader if another node leads. A call that was already forwarded is rejected instead of
+    /// forwarded again.
     async fn leader_elsewhere<T>(
         &self,
         request: &mut Request<T>,
@@ -358,10 +366,10 @@ impl Cluster {
             return Ok(None);
         };
         if relay::is_relayed(request) {
-            return Err(Fault::not_applied(Reason::NotLeader, "this JobTracker does not lead").into());
+            return Err(Fault::not_applied(Reason::NotLeader, "the call was forwarded to a JobTracker that is not the leader; retry").into());
         }
         let failed = |error: tonic::transport::Error| {
-            let text = format!("the leader at {} is not reachable: {error}", node.client_addr);
+            let text = format!("the leader at {} is not reachable: {error}; retry, or check its client address", node.client_addr);
             Status::from(Fault::not_applied(Reason::NoLeader, text))
         };
         let channel = relay::connect(&self.0, &node.client_addr).await.map_err(failed)?;
@@ -370,7 +378,8 @@ impl Cluster {
     }
 }
 
-/// A new leader has heard of nobody yet.
+/// Polls `check` until it returns a value or the timeout expires. A new leader needs a moment to receive
+/// responses from its members.
 async fn soon<T>(look: impl Fn() -> Option<T>) -> Option<T> {
     let mut beat = tokio::time::interval(LOOK_EVERY);
     let looking = async {
@@ -384,7 +393,7 @@ async fn soon<T>(look: impl Fn() -> Option<T>) -> Option<T> {
     tokio::time::timeout(ASK_WITHIN, looking).await.ok()
 }
 
-/// Whether a member has answered this leader lately.
+/// Whether a member has responded to this leader recently.
 fn answers(metrics: &NodeMetrics, member: NodeId) -> bool {
     let lately = |silence: &Duration| *silence < SILENT_AFTER;
     member == metrics.id || metrics.silence.get(&member).is_some_and(lately)
@@ -417,13 +426,14 @@ fn answered(base: pb::ClusterNode, status: &PeerStatus, learner: bool) -> pb::Cl
     }
 }
 
-/// Its empty log does not even have the membership, so the role that it reports is wrong.
+/// Describes a node that awaits repair. Its empty log lacks the membership, so the role that it reports is
+/// wrong and is replaced.
 fn repairing(node: pb::ClusterNode, damage: &str, learner: bool) -> pb::ClusterNode {
     pb::ClusterNode {
         role: role(Role::Follower, learner).into(),
         health: pb::NodeHealth::Waiting.into(),
         repairing: true,
-        note: format!("damaged, and in no quorum until the leader has repaired it: {damage}"),
+        note: format!("damaged, and excluded from quorums until the leader has repaired it: {damage}"),
         ..node
     }
 }

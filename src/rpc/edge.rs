@@ -1,4 +1,5 @@
-//! What the handlers share: faults, idempotency keys, reads with their mark.
+//! Helpers that all handlers share: proposing commands, converting errors, parsing idempotency keys and
+//! reading state.
 
 use std::time::Duration;
 
@@ -11,18 +12,19 @@ use crate::machine::reply::Refusal;
 use crate::machine::{BaseError, Command, Machine, Rows};
 use crate::wire::{Fault, LOG_INDEX_TRAILER, Reason, parse_id, pb, timestamp};
 
-/// How long a call may take when its caller does not say.
+/// How long a handler waits for a commit or a linearizable read.
 pub(super) const DEADLINE: Duration = Duration::from_secs(10);
 
-/// Proposes a command of a client.
+/// Proposes a client's command and waits for its commit.
 pub(super) async fn command(tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
     let lane = lane_of(&command);
     tracker.command(lane, command, DEADLINE).await.map_err(|error| Status::from(fault(error)))
 }
 
-/// What is answered after the commit, if that comes in time.
+/// Waits for a response that depends on a commit. On timeout, the outcome is unknown.
 pub(super) async fn within<T>(answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    let late = |_| Status::from(Fault::unknown(Reason::OutcomeUnknown, "it was not committed in time"));
+    let late = |_| Status::from(Fault::unknown(Reason::OutcomeUnknown, "the command was not committed within 10s and may still be applied; retry with the same \
+     request id or sequence number"));
     tokio::time::timeout(DEADLINE, answer).await.map_err(late)?
 }
 
@@ -48,7 +50,7 @@ pub(super) fn fault(error: CommandError) -> Fault {
     }
 }
 
-/// A refusal that fails the whole call; the place in the log where it was refused comes with it.
+/// Converts a rejection that fails the whole call into a status, with the log index of the rejected command.
 pub(super) fn refused(committed: &Committed, refusal: &Refusal) -> Status {
     let mut status = Status::from(refusal_fault(refusal));
     status.metadata_mut().insert(LOG_INDEX_TRAILER, committed.index.into());
@@ -82,7 +84,8 @@ pub(super) fn refusal_fault(refusal: &Refusal) -> Fault {
     Fault::not_applied(reason, refusal.to_string())
 }
 
-/// A reply of another kind than the command's: the request's key was used for another kind of request.
+/// The error for a reply that does not match the command, which means that the idempotency key was used for
+/// another kind of request.
 pub(super) fn mismatch(committed: &Committed) -> Status {
     refused(committed, &Refusal::RequestMismatch)
 }
@@ -99,7 +102,8 @@ pub(super) fn committed(committed: &Committed) -> Option<pb::Committed> {
     Some(pb::Committed { log_index: committed.index, term: committed.term, replayed: committed.replayed })
 }
 
-/// How a request is recognised when it comes again; `call` and `request`, which is without its key, are what it asks for.
+/// Parses the idempotency key that identifies retries. The fingerprint covers `call` and `request`, from
+/// which the caller has removed the key.
 pub(super) fn request_key(
     idempotency: Option<pb::Idempotency>,
     call: &str,
@@ -125,7 +129,7 @@ pub(super) fn request_key(
     }
 }
 
-/// Which job a request means.
+/// Parses a reference to a job, by job id or by node group and task id.
 pub(super) fn job_ref(id: Option<String>, task: Option<pb::TaskKey>) -> Result<JobRef, Status> {
     match (id, task) {
         (Some(id), _) => parse_id("job_id", &id).map(JobRef::Id).map_err(|e| wrong(vec![e])),
@@ -141,7 +145,7 @@ pub(super) fn job_ref(id: Option<String>, task: Option<pb::TaskKey>) -> Result<J
     }
 }
 
-/// Reads a few rows, linearizably unless the caller wants them as they are here.
+/// Reads a few rows. The read is linearizable unless the caller requested a stale read of this node's state.
 pub(super) async fn read<T>(
     tracker: &JobTracker,
     consistency: i32,
@@ -158,7 +162,8 @@ pub(super) async fn read<T>(
     Ok((value, mark(consistency, read_index, now)))
 }
 
-/// The same for any number of rows: nobody who writes waits for it. `note` looks at what only the indexes know, shortly.
+/// Like [`read`], but for any number of rows, because it does not block writers. `note` runs first to read
+/// the in-memory indexes, and must be quick.
 pub(super) async fn read_rows<N: Send, T: Send>(
     tracker: &JobTracker,
     consistency: i32,
@@ -173,7 +178,8 @@ pub(super) async fn read_rows<N: Send, T: Send>(
     Ok((value.map_err(|error| storage(&error))?, mark(consistency, read_index, now)))
 }
 
-/// Looks at the tables as they are after an entry, which a follower may not have applied yet.
+/// Waits until this node has applied the entry at `index`, then reads the tables. A follower may lag behind
+/// the commit.
 pub(super) async fn after_entry<T>(
     tracker: &JobTracker,
     index: u64,
@@ -190,20 +196,21 @@ fn mark(asked: i32, read_index: u64, now: Timestamp) -> Option<pb::ReadMark> {
     Some(pb::ReadMark { read_index, consistency: consistency.into(), time: Some(timestamp(now)) })
 }
 
-/// For what a release added.
+/// Checks that the cluster has reached the feature level that `feature` needs.
 ///
 /// # Errors
-/// While there may be a JobTracker that does not know it.
+/// If the level is lower, because some JobTracker may not support the feature yet.
 pub(super) fn at_level(tracker: &JobTracker, needed: u32, what: &str) -> Result<(), Status> {
     if tracker.look(Machine::feature_level) >= needed {
         return Ok(());
     }
     let text =
-        format!("not every JobTracker knows {what}; upgrade all, then run `raftsman cluster finish-upgrade`");
+        format!("the cluster's feature level is too low for {what}; upgrade all JobTrackers, then run \
+         `raftsman cluster finish-upgrade`");
     Err(Fault::not_applied(Reason::NodeBehind, text).into())
 }
 
-/// Sends the caller on to another JobTracker.
+/// The error of a damaged node, which makes the caller try another JobTracker.
 pub(super) fn awaiting_repair() -> Fault {
     let text =
         "this JobTracker has damaged files and is waiting for the leader to repair it; use another one";

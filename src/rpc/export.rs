@@ -1,7 +1,9 @@
-//! Applied entries as JSON, for people and for checkers. `docs/operations/log-export.md` has the shapes; they only grow.
+//! Converts applied log entries to JSON for operators and checkers. `docs/operations/log-export.md` documents
+//! the format, which may only be extended.
 //!
-//! Ids are texts like `42.0`, an execution's the u64 that user code gets, also as a text; times are RFC 3339, spans
-//! milliseconds, and `null` is none. Payloads and results are left out, their sizes are told.
+//! Ids are strings such as `42.0`. An execution id is the u64 that user code receives, also as a string.
+//! Timestamps are RFC 3339, durations are milliseconds, and `null` means absent. Payloads and results are
+//! replaced by their sizes.
 
 use serde_json::{Map, Value, json};
 
@@ -26,7 +28,7 @@ use crate::machine::{Command, Reply};
 use crate::store::AppliedEntry;
 use crate::wire::{pb, timestamp};
 
-/// An entry as it is sent.
+/// Converts an applied entry into a message of the export stream.
 pub(super) fn record(applied: &AppliedEntry) -> pb::ExportLogResponse {
     let replies = applied.outcome.as_ref().map_or(&[][..], |outcome| &outcome.replies);
     let mut replies = replies.iter();
@@ -43,7 +45,7 @@ pub(super) fn record(applied: &AppliedEntry) -> pb::ExportLogResponse {
     }
 }
 
-/// A digest as it is printed everywhere.
+/// Formats a digest in its standard form of 16 hex digits.
 pub(super) fn digest(value: u64) -> String {
     format!("{value:016x}")
 }
@@ -270,7 +272,8 @@ fn reply(reply: &Reply) -> Value {
         }
         Reply::FeedbackMoved(count) => json!({"feedback_moved": count}),
         Reply::Refused(refusal) => json!({"refused": self::refusal(refusal)}),
-        // It is the first answer, and the command beside it says that it is the same request.
+        // A replayed reply is exported as the original reply. The request key in the command identifies it as
+        // a retry.
         Reply::Again(first) => self::reply(first),
     }
 }
@@ -318,7 +321,7 @@ fn job_ref(job: &JobRef) -> Value {
     }
 }
 
-/// All that the submitter said, but for the payload.
+/// Exports all submitted fields of a job. The payload is replaced by its size.
 fn job(spec: &JobSpec) -> Value {
     let mut fields = json!({
         "node_group": text(&spec.node_group), "task_id": text(&spec.task_id), "kind": text(&spec.kind),
@@ -376,7 +379,7 @@ fn lines(lines: &ExecutionLines) -> Value {
     json!({"execution": execution(lines.execution), "first": lines.first, "lines": lines.lines.len()})
 }
 
-/// Named like the fields of the command line, spans in milliseconds.
+/// Exports the limits under their field names. Durations are in milliseconds and have the suffix `_ms`.
 fn limits(limits: &Limits) -> Value {
     let field = |field: &LimitField| match field.unit {
         LimitUnit::Millis => (format!("{}_ms", field.name), Value::from(field.get(limits))),
@@ -446,7 +449,7 @@ fn update_answer(answer: &UpdateAnswer) -> Value {
     }
 }
 
-/// The fields that change, but for the payload; what is cleared is null.
+/// Exports the changed fields. The payload is replaced by its size, and a cleared field is null.
 fn patch(patch: &JobPatch) -> Value {
     let mut fields = Map::new();
     let mut add = |name: &str, value: Option<Value>| {
@@ -645,7 +648,7 @@ fn executions(ids: &[ExecutionId]) -> Vec<String> {
     ids.iter().copied().map(execution).collect()
 }
 
-/// The fencing token as user code gets it.
+/// Formats the fencing token as user code receives it.
 fn execution(id: ExecutionId) -> String {
     id.as_u64().to_string()
 }

@@ -1,4 +1,4 @@
-//! The samples of a `Stats` command as JSON: see `export`.
+//! Converts the samples of a `Stats` command to JSON for the log export. `export` describes the format.
 
 use serde_json::{Value, json};
 

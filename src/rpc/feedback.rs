@@ -1,4 +1,5 @@
-//! Feedback as messages, and a JobClient's words as the leader's.
+//! Converts feedback to its wire form, and parses the JobClients' requests and acknowledgements for the
+//! leader.
 
 use std::collections::BTreeSet;
 
@@ -13,18 +14,19 @@ use crate::wire::pb::feedback_selection::Which;
 use crate::wire::pb::listen_request::Message;
 use crate::wire::{cut, parse_id, pb, timestamp};
 
-/// Messages that may wait for a listener, each of at most 1 MiB or one record. One that does not read is cut off.
+/// The capacity of a listener's outbox. Each message holds at most 1 MiB or one record. A listener that does
+/// not read is disconnected.
 pub(super) const OUTBOX_MESSAGES_MAX: usize = 32;
-/// Runs that one selection may name.
+/// The maximum number of runs in one selection.
 const SELECTED_MAX: usize = 1_000;
-/// What an answer weighs until it is applied, beside its errors.
+/// The base size that admission control charges for an acknowledgement until it is applied.
 const ANSWER_BYTES: usize = 128;
 
-/// A JobClient that asks, and what it says of what it had.
+/// A JobClient's parsed feedback long poll, with the status of the feedback that it received earlier.
 #[derive(Debug)]
 pub(super) struct Hearer {
     pub(super) listening: Listening,
-    /// What it has taken and not answered.
+    /// The runs whose feedback the JobClient has received but not yet acknowledged.
     pub(super) handling: BTreeSet<RunId>,
     pub(super) heard: Vec<RunId>,
     pub(super) failed: Vec<FeedbackFailure>,
@@ -34,7 +36,8 @@ pub(super) struct Hearer {
 pub(super) fn hearer(request: pb::HearRequest, since: Timestamp) -> Result<Hearer, Vec<FieldError>> {
     let pb::HearRequest { node_group, identity, start_number, window, handling, heard, failed, leave } =
         request;
-    // Two processes that draw no number would be one, and both hear all that one of them should.
+    // Without a start number, two processes would look like one, and both would receive the feedback meant
+    // for one of them.
     let undrawn = undrawn(start_number);
     let listening = listening(pb::ListenHello { node_group, identity, start_number, window }, since);
     let handling = runs("handling", &handling, FEEDBACK_BATCH_MAX);
@@ -54,7 +57,7 @@ pub(super) fn hearer(request: pb::HearRequest, since: Timestamp) -> Result<Heare
 pub(super) fn listening(hello: pb::ListenHello, since: Timestamp) -> Result<Listening, Vec<FieldError>> {
     let mut wrong = Vec::new();
     if hello.window > WINDOW_MAX {
-        wrong.push(FieldError::new("window", format!("is {}; 0 to {WINDOW_MAX}", hello.window)));
+        wrong.push(FieldError::new("window", format!("is {}; must be between 0 and {WINDOW_MAX}", hello.window)));
     }
     let window = if hello.window == 0 { WINDOW_DEFAULT } else { hello.window };
     match (NodeGroup::new(hello.node_group), Identity::new(hello.identity)) {
@@ -73,10 +76,10 @@ pub(super) fn listening(hello: pb::ListenHello, since: Timestamp) -> Result<List
     }
 }
 
-/// What a JobClient answered.
+/// Parses a JobClient's acknowledgement or failure report.
 pub(super) fn read_answer(message: Message) -> Result<FromClient, Vec<FieldError>> {
     match message {
-        Message::Hello(_) => Err(vec![FieldError::new("hello", "came twice; one a stream")]),
+        Message::Hello(_) => Err(vec![FieldError::new("hello", "was sent twice; send only one per stream")]),
         Message::Heard(heard) => {
             runs("heard.run_ids", &heard.run_ids, FEEDBACK_BATCH_MAX).map(FromClient::Heard)
         }
@@ -100,7 +103,7 @@ fn failures(
     read.map_err(|violation| vec![violation])
 }
 
-/// What an answer weighs until it is applied.
+/// Returns the size that admission control charges for the message until it is applied.
 pub(super) fn weight(what: &FromClient) -> usize {
     match what {
         FromClient::Heard(runs) => ANSWER_BYTES + 16 * runs.len(),
@@ -110,7 +113,7 @@ pub(super) fn weight(what: &FromClient) -> usize {
     }
 }
 
-/// What an operator means.
+/// Parses an operator's selection of feedback records.
 pub(super) fn selection(selection: Option<pb::FeedbackSelection>) -> Result<FeedbackWhich, Vec<FieldError>> {
     match selection.and_then(|selection| selection.which) {
         Some(Which::Runs(named)) => {

@@ -12,7 +12,7 @@ use crate::machine::limits::FEEDBACK_BATCH_MAX;
 use crate::machine::{BaseError, Order, Rows};
 use crate::wire::pb;
 
-/// The selection for the next command of the current call.
+/// Returns the part of the selection that is within the caller's scope, limited to one command's batch.
 pub(super) async fn narrowed(
     tracker: &JobTracker,
     group: &NodeGroup,

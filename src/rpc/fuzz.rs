@@ -1,5 +1,5 @@
-//! The client port's requests, from any bytes: refused with a reason that names what is wrong, or as the machine may trust
-//! them; and applied entries as the export shows them.
+//! Fuzz targets for the client port. Any request must be either rejected with a useful error or safe for the
+//! state machine, and any applied entry must be exportable.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::store::{AppliedEntry, AppliedOutcome};
 use crate::wire::pb;
 use crate::wire::pb::session_request::Message as FromTaskTracker;
 
-/// Which request, then its bytes.
+/// The first byte selects the request type, and the rest is the encoded request.
 pub(crate) fn request(data: &[u8]) {
     let Some((which, rest)) = data.split_first() else { return };
     match which % 8 {
@@ -57,30 +57,30 @@ fn with<M: Message + Default>(data: &[u8], take: impl FnOnce(M) -> Result<(), St
     take(message).unwrap_or_else(|status| told(&status));
 }
 
-/// A refusal says what is wrong, and that it is the caller's request.
+/// Asserts that a rejection has a message and a status code that blames the request.
 fn told(status: &Status) {
     assert!(!matches!(status.code(), Code::Unknown | Code::Internal | Code::Ok), "{status:?}");
     assert!(!status.message().is_empty(), "{status:?}");
 }
 
-/// The same request has the same fingerprint, however its sender wrote it; its trace does not count.
+/// Checks that a request's fingerprint depends neither on its encoding nor on its trace context.
 fn submit(data: &[u8]) {
     let Ok(mut message) = pb::SubmitRequest::decode(data) else { return };
     let Ok(mut again) = pb::SubmitRequest::decode(message.encode_to_vec().as_slice()) else {
-        panic!("what was just encoded can be decoded")
+        panic!("a message that was just encoded can be decoded")
     };
     again.jobs.iter_mut().for_each(|job| job.trace = Some(pb::TraceContext::default()));
     match (job_service::submit_key(&mut message), job_service::submit_key(&mut again)) {
-        (Ok(key), Ok(same)) => assert_eq!(key, same, "one request, one key"),
+        (Ok(key), Ok(same)) => assert_eq!(key, same, "equal requests must have equal keys"),
         (Err(status), Err(_)) => told(&status),
-        (one, other) => panic!("{one:?} and {other:?} of one request"),
+        (one, other) => panic!("equal requests had different results: {one:?} and {other:?}"),
     }
     let named = pb::Idempotency { request_id: "r".into(), ..Default::default() };
-    let key = edge::request_key(Some(named), "submit", &message).expect("a right key");
+    let key = edge::request_key(Some(named), "submit", &message).expect("the key is valid");
     assert!(matches!(key, RequestKey::Id { .. }), "{key:?}");
 }
 
-/// What a TaskTracker says.
+/// Parses a message from a TaskTracker.
 pub(crate) fn session(data: &[u8]) {
     let Ok(pb::SessionRequest { message: Some(message) }) = pb::SessionRequest::decode(data) else { return };
     if let FromTaskTracker::Hello(hello) = message {
@@ -91,14 +91,15 @@ pub(crate) fn session(data: &[u8]) {
     }
     match session::from_tracker(message) {
         Ok(Some(FromTracker::BizLogs(logs))) => {
-            assert!(logs.iter().all(|lines| !lines.lines.is_empty()), "no lines are no message");
+            assert!(logs.iter().all(|lines| !lines.lines.is_empty()), "empty batches of lines must be dropped");
         }
         Ok(Some(_) | None) => {}
         Err(violations) => told(&edge::wrong(violations)),
     }
 }
 
-/// An entry after its length of two bytes, then replies, each after its length: as `log export` shows them.
+/// Exports an entry as `log export` does. The input is the entry followed by its replies, each with a
+/// two-byte length prefix.
 pub(crate) fn export(data: &[u8]) {
     let mut parts = Parts(data);
     let entry = parts.next().and_then(|bytes| codec::decode_entry(bytes).ok()).map(Arc::new);
@@ -123,7 +124,7 @@ impl Iterator for Parts<'_> {
     }
 }
 
-/// Where a listing goes on.
+/// Parses a page token as each cursor type.
 pub(crate) fn page(data: &[u8]) {
     let Ok(token) = std::str::from_utf8(data) else { return };
     page_of::<JobId>(token);
@@ -136,9 +137,9 @@ pub(crate) fn page(data: &[u8]) {
 
 fn page_of<T: std::str::FromStr + ToString + PartialEq + std::fmt::Debug>(token: &str) {
     match page::after::<T>(token) {
-        Ok(None) => assert!(token.is_empty(), "{token:?} is the first page"),
+        Ok(None) => assert!(token.is_empty(), "only an empty token selects the first page, not {token:?}"),
         Ok(Some(place)) => {
-            let again = page::after::<T>(&place.to_string()).expect("a page that we name is one");
+            let again = page::after::<T>(&place.to_string()).expect("a printed cursor can be parsed");
             assert_eq!(again.as_ref(), Some(&place), "{token:?}");
         }
         Err(status) => told(&status),

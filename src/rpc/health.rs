@@ -1,4 +1,5 @@
-//! gRPC's own health protocol, for load balancers and `grpc_health_probe`: the same answer as `/readyz`.
+//! The standard gRPC health service, for load balancers and `grpc_health_probe`. It reports the same status
+//! as `/readyz`.
 
 use std::time::Duration;
 
@@ -14,14 +15,14 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 use super::probes;
 use crate::jobtracker::JobTracker;
 
-/// The whole node, and the services that need a leader.
+/// The empty name stands for the whole node. The others are the services that need a leader.
 const SERVICES: [&str; 3] = ["", "raftsman.v1.JobService", "raftsman.v1.TaskTrackerService"];
-/// Being too far behind shows in no event.
+/// Readiness is also polled, because no event signals that the node has fallen too far behind.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) struct Readiness {
     tracker: JobTracker,
-    /// Ends when the node stops: who watches must not hold it up.
+    /// The channel closes when the node stops, so that watchers do not delay the shutdown.
     seen: watch::Receiver<ServingStatus>,
 }
 

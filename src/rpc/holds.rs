@@ -1,4 +1,5 @@
-//! What operators hold back: paused node groups, drained TaskTrackers, numbers of slots.
+//! Operator controls over dispatch: pausing node groups, draining TaskTrackers and overriding their
+//! concurrency.
 
 use tonic::Status;
 
@@ -13,7 +14,7 @@ use crate::machine::row::Hold;
 use crate::machine::{Busy, Command, Reply};
 use crate::wire::{Fault, Reason, pb, timestamp};
 
-/// The longest name of who asks, and the longest reason, in characters.
+/// The maximum lengths of the operator's name and of the reason, in characters.
 const BY_CHARS_MAX: usize = 128;
 const REASON_CHARS_MAX: usize = 512;
 
@@ -79,7 +80,8 @@ pub(super) async fn set_slots(
 ) -> Result<pb::SetSlotsResponse, Status> {
     let asked = Asked::of(request.idempotency.take(), "set_slots", &request)?;
     if let Some(slots) = request.slots.filter(|slots| !(1..=CAPACITY_MAX).contains(slots)) {
-        let problem = format!("is {slots}; 1 to {CAPACITY_MAX}, or absent; to give it nothing, drain it");
+        let problem = format!("is {slots}; must be between 1 and {CAPACITY_MAX}, or absent; to stop dispatching to \
+         the TaskTracker, drain it");
         return Err(wrong(vec![FieldError::new("slots", problem)]));
     }
     let (node_group, identity) = find(tracker, &request.identity, &request.node_group).await?;
@@ -99,14 +101,15 @@ fn group(name: &str) -> Result<NodeGroup, Status> {
 fn texts(by: String, reason: String) -> Result<(String, String), Status> {
     let too_long = |field, text: &str, max| {
         let chars = text.chars().count();
-        (chars > max).then(|| FieldError::new(field, format!("has {chars} characters; at most {max}")))
+        (chars > max).then(|| FieldError::new(field, format!("has {chars} characters; at most {max} are allowed")))
     };
     let found = [too_long("by", &by, BY_CHARS_MAX), too_long("reason", &reason, REASON_CHARS_MAX)];
     let found: Vec<FieldError> = found.into_iter().flatten().collect();
     if found.is_empty() { Ok((by, reason)) } else { Err(wrong(found)) }
 }
 
-/// The TaskTracker that is meant, in its node group. Who names no group means the only one that has the identity.
+/// Resolves a TaskTracker's node group. If the request names no group, the identity must exist in exactly
+/// one.
 async fn find(tracker: &JobTracker, identity: &str, named: &str) -> Result<(NodeGroup, Identity), Status> {
     let identity = Identity::new(identity).map_err(|e| wrong(vec![e]))?;
     if !named.is_empty() {
@@ -122,17 +125,18 @@ async fn find(tracker: &JobTracker, identity: &str, named: &str) -> Result<(Node
         (Some(last), false) => {
             groups.push(last);
             let names: Vec<String> = groups.iter().map(ToString::to_string).collect();
-            let problem = format!("is missing; {identity} is known in {}", names.join(", "));
+            let problem = format!("is missing; {identity} exists in several node groups, so give one of {}", names.join(", "));
             Err(wrong(vec![FieldError::new("node_group", problem)]))
         }
         (None, _) => {
-            let text = format!("TaskTracker {identity} is unknown or expired");
+            let text = format!("TaskTracker {identity} is unknown or expired; check the identity with `raftsman \
+             tasktracker list`");
             Err(Fault::not_applied(Reason::TaskTrackerUnknown, text).into())
         }
     }
 }
 
-/// Proposes what says whether it changed anything.
+/// Proposes a command whose reply reports whether it changed anything.
 async fn switch(tracker: &JobTracker, asked: &Asked, what: Command) -> Result<(Committed, bool), Status> {
     let done = asked.command(tracker, what).await?;
     match &done.reply {

@@ -1,9 +1,11 @@
-//! `cluster init`: one cluster, whoever is asked, however often, and by how many at the same time.
+//! `cluster init`: creates exactly one cluster, even if the call is repeated or sent to several nodes at
+//! once.
 //!
-//! All who are asked find the same founder: the member-to-be whose cluster is there or was begun, else the one with the lowest
-//! id. It alone makes the cluster, one call at a time; the others pass the call on to it, one hop, and answer once they
-//! belong to what it made. Who does not answer is waited for, since nodes may still be starting, and then nothing is made:
-//! nobody can tell whether a node that is silent belongs to a cluster.
+//! Every node chooses the same founder: the prospective member that has already created or started to create
+//! a cluster, or otherwise the one with the lowest id. Only the founder creates the cluster, one call at a
+//! time. The other nodes forward the call to it (one hop) and respond once they are members. An unreachable
+//! node may still be starting, so it is retried for a while. If it stays unreachable, nothing is created,
+//! because it might already belong to a cluster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,17 +30,18 @@ use crate::store::NodeId;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 use crate::wire::{Fault, Reason, pb};
 
-/// How long the first members may take to be found.
+/// The time limit for reaching all initial members.
 const FIND_WITHIN: Duration = Duration::from_secs(5);
-/// How long one of them may take to answer.
+/// The timeout of the handshake with one of them.
 const GREET_WITHIN: Duration = Duration::from_secs(1);
-/// How long after that they may take to elect a leader.
+/// The time limit for electing the first leader.
 const ELECT_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(50);
 
-/// Why there is no cluster yet.
+/// The reason why the cluster could not be created.
 enum Obstacle {
-    /// It may be gone in a moment: a node that starts, another call that makes the cluster now.
+    /// The cause may disappear shortly, such as a node that is starting or a concurrent call that creates the
+    /// cluster.
     Passing(Status),
     Lasting(Status),
 }
@@ -57,7 +60,8 @@ pub(super) async fn guard(
     next.run(request).await
 }
 
-/// Serves one call that [`guard`] has let through; `making` is held by the one that makes the cluster on this node.
+/// Serves a call that [`guard`] has admitted. The call that creates the cluster on this node holds
+/// `init_lock`.
 pub(super) async fn init(
     tracker: &JobTracker,
     making: &Mutex<()>,
@@ -83,8 +87,8 @@ pub(super) async fn init(
     }
 }
 
-/// Where callers are asked who they are, whoever makes the cluster gets its first token: he must be on the machine, or have
-/// read the secret beside its data.
+/// With authentication enabled, the caller that creates the cluster receives its first token. The caller must
+/// therefore be on this host, or have read the secret in the data directory.
 fn check_caller(tracker: &JobTracker, request: &Extensions) -> Result<(), Status> {
     let caller = request.get::<Caller>();
     let is_admin = caller.is_some_and(|caller| caller.has(Right::Administer));
@@ -102,31 +106,33 @@ fn check_caller(tracker: &JobTracker, request: &Extensions) -> Result<(), Status
     Err(Fault::not_applied(reason, text).into())
 }
 
-/// 0 is the highest that all know.
+/// Validates the requested initial feature level. 0 selects the newest level.
 fn check_level(tracker: &JobTracker, wanted: u32) -> Result<(), Status> {
     let lowest = if tracker.asks_who() { level::TOKENS } else { level::FIRST };
     if wanted == 0 || (lowest..=level::NEWEST).contains(&wanted) {
         return Ok(());
     }
-    let problem = format!("is {wanted}; this JobTracker can begin at {lowest} to {}", level::NEWEST);
+    let problem = format!("is {wanted}; this JobTracker can start a cluster at levels {lowest} to {}", level::NEWEST);
     Err(wrong(vec![FieldError::new("feature_level", problem)]))
 }
 
-/// Nobody has run an older release on what is new, so there is no way back to keep open.
+/// Raises a new cluster to its initial feature level. No older release has run on it, so no downgrade has to
+/// remain possible.
 async fn begin_at(tracker: &JobTracker, wanted: u32) -> Result<(), Status> {
     let to = if wanted == 0 { level::NEWEST } else { wanted };
     upgrade::raise(tracker, to).await.map(|_| ())
 }
 
-/// The cluster that a node founds is called after it: so one that was stopped half-way knows the cluster as its own.
+/// Derives the cluster id from the founder's id, so that a founder that was interrupted recognises the
+/// cluster as its own.
 fn named_after(founder: NodeId) -> String {
     format!("{founder:016x}")
 }
 
-/// This node's cluster, unless it has only begun to make it.
+/// Returns the id of this node's cluster, unless the node has only started to create it.
 fn belongs_to(tracker: &JobTracker) -> Option<String> {
     let known = tracker.raft().identity().cluster()?;
-    // The first entry of the cluster's log says who is a member.
+    // The first log entry defines the membership.
     let is_made = known != named_after(tracker.raft().id())
         || !tracker.raft().metrics().voters.is_empty()
         || tracker.raft().awaits_repair().is_some();
@@ -140,7 +146,8 @@ async fn look_and_make(
     passed_on: bool,
 ) -> Result<pb::InitResponse, Obstacle> {
     let found = find(tracker, &wanted.addresses).await.map_err(|silent| {
-        let text = format!("{silent}; start it, or name those that are to begin without it with --join");
+        let text = format!("{silent}; start that JobTracker, or use --join to list only the members that should \
+         start without it");
         Obstacle::Passing(Fault::not_applied(Reason::NodeNotFound, text).into())
     })?;
     let refused = |text| Obstacle::Lasting(Fault::not_applied(Reason::InvalidArgument, text).into());
@@ -150,18 +157,20 @@ async fn look_and_make(
         return make(tracker, making, members, wanted.feature_level).await;
     }
     if passed_on {
-        let text = format!("{founder} makes this cluster, and not this JobTracker");
+        let text = format!("the cluster must be created by {founder}, not by this JobTracker; retry");
         return Err(Obstacle::Passing(Fault::not_applied(Reason::NotLeader, text).into()));
     }
     if tracker.asks_who() {
-        let text = format!("{founder} makes this cluster, and its first token: run this on its own machine");
+        let text = format!("{founder} creates this cluster and its first token; run this command on that \
+         JobTracker's host");
         return Err(Obstacle::Lasting(Fault::not_applied(Reason::NotLeader, text).into()));
     }
     let addresses = found.iter().map(|one| one.member.node.peer_addr.clone()).collect();
     ask(tracker, &founder, pb::InitRequest { addresses, ..*wanted }).await
 }
 
-/// The members-to-be: whoever listens at the addresses, this node among them; or who does not, and why.
+/// Contacts the prospective members at `addresses` and returns them with this node. The error names a node
+/// that is unreachable.
 async fn find(tracker: &JobTracker, addresses: &[String]) -> Result<Vec<Greeting>, String> {
     let raft = tracker.raft();
     let me = Greeting {
@@ -185,27 +194,28 @@ async fn find(tracker: &JobTracker, addresses: &[String]) -> Result<Vec<Greeting
     Ok(found)
 }
 
-/// Who makes the cluster of these: the same whoever asks. Pure.
+/// Chooses the founder. The function is pure, so all nodes choose the same one.
 fn founder(found: &[Greeting]) -> Result<&Member, String> {
     let begun: BTreeSet<&String> = found.iter().filter_map(|one| one.cluster.as_ref()).collect();
     let belongs = || found.iter().filter_map(|one| Some((&one.member, one.cluster.as_ref()?)));
     match begun.first() {
-        None => Ok(&found.iter().min_by_key(|one| one.member.id).expect("this node is among them").member),
+        None => Ok(&found.iter().min_by_key(|one| one.member.id).expect("the list includes this node").member),
         Some(_) if begun.len() > 1 => {
             let which: Vec<String> =
                 belongs().map(|(member, cluster)| format!("{member} to {cluster}")).collect();
             Err(format!(
-                "they belong to different clusters already: {}; give those that are to join the other one an empty data \
-                 directory",
+                "the JobTrackers already belong to different clusters: {}; keep one cluster \
+                 and give the other JobTrackers an empty data directory",
                 which.join(", ")
             ))
         }
         Some(cluster) => {
             let made_it = found.iter().find(|one| named_after(one.member.id) == **cluster);
             made_it.map(|one| &one.member).ok_or_else(|| {
-                let (member, _) = belongs().next().expect("somebody belongs to it");
+                let (member, _) = belongs().next().expect("some node belongs to the cluster");
                 let address = &member.node.peer_addr;
-                format!("{member} at {address} belongs to a cluster already; add this node to it")
+                format!("{member} at {address} already belongs to a cluster; add this node to that \
+                 cluster instead")
             })
         }
     }
@@ -223,12 +233,13 @@ async fn make(
     }
     let cluster_id = named_after(tracker.raft().id());
     tracker.raft().initialize(&cluster_id, members).await.map_err(|error| match error {
-        // Of another founder, just now.
+        // Another founder has just initialized this node.
         MembershipError::AlreadyInitialized => Obstacle::Passing(refusal(&error)),
         _ => Obstacle::Lasting(refusal(&error)),
     })?;
     if !hears_of_a_leader(tracker).await {
-        let text = "the cluster is made, and no leader was elected within 5s; see `raftsman cluster status`";
+        let text = "the cluster was created, but no leader was elected within 5s; check `raftsman cluster \
+         status`";
         return Err(Obstacle::Lasting(Fault::unknown(Reason::NoLeader, text).into()));
     }
     let begun = begin_at(tracker, feature_level).await;
@@ -237,7 +248,7 @@ async fn make(
         begun.map_err(Obstacle::Lasting)?;
         token = access_service::create_first(tracker).await.map_err(Obstacle::Lasting)?;
     } else if let Err(error) = begun {
-        tracing::warn!(error = error.message(), "the cluster begins at the first feature level");
+        tracing::warn!(error = error.message(), "could not raise the feature level; the cluster starts at the first level");
     }
     Ok(pb::InitResponse { cluster_id, already: false, token })
 }
@@ -252,7 +263,7 @@ async fn hears_of_a_leader(tracker: &JobTracker) -> bool {
     matches!(timeout_at(Instant::now() + ELECT_WITHIN, elected).await, Ok(Ok(_)))
 }
 
-/// Lets the founder make it, and waits until this node belongs to it.
+/// Forwards the call to the founder, and waits until this node is a member of the new cluster.
 async fn ask(
     tracker: &JobTracker,
     founder: &Member,
@@ -264,18 +275,19 @@ async fn ask(
     })?;
     let mut client = ClusterServiceClient::new(channel);
     let asked = client.init(relay::relayed(Request::new(wanted))).await;
-    // What it refuses now may be otherwise in a moment: other calls make the same cluster.
+    // A rejection may be transient, because concurrent calls may be creating the same cluster.
     let made = asked.map_err(|status| Obstacle::Passing(relay::failed(status)))?.into_inner();
     let status = client.status(pb::StatusRequest {}).await.map(tonic::Response::into_inner);
     let me = tracker.raft().id().to_string();
     let nodes = status.map(|status| status.nodes).unwrap_or_default();
     if !nodes.is_empty() && nodes.iter().all(|node| node.node_id != me) {
         let address = &founder.node.peer_addr;
-        let text = format!("{founder} at {address} belongs to a cluster already; add this node to it");
+        let text = format!("{founder} at {address} already belongs to a cluster; add this node to that cluster instead");
         return Err(Obstacle::Lasting(Fault::not_applied(Reason::InvalidArgument, text).into()));
     }
     if !hears_of_a_leader(tracker).await {
-        let text = "the cluster is made, and this node has heard of no leader within 5s; see `raftsman cluster status`";
+        let text = "the cluster was created, but this node found no leader within 5s; check `raftsman \
+         cluster status`";
         return Err(Obstacle::Lasting(Fault::unknown(Reason::NoLeader, text).into()));
     }
     Ok(made)
@@ -317,9 +329,9 @@ mod tests {
 
     #[test]
     fn a_cluster_of_others_and_two_clusters_are_refused_with_what_to_do() {
-        let refused = founder_of(&[node(3, None), node(5, Some(9))]).expect_err("node 9 is not here");
-        assert_eq!(refused, "n5 (5) at n5:5871 belongs to a cluster already; add this node to it");
-        let refused = founder_of(&[node(3, Some(3)), node(5, Some(5))]).expect_err("there are two");
+        let refused = founder_of(&[node(3, None), node(5, Some(9))]).expect_err("the founder, node 9, is not in the list");
+        assert_eq!(refused, "n5 (5) at n5:5871 already belongs to a cluster; add this node to that cluster instead");
+        let refused = founder_of(&[node(3, Some(3)), node(5, Some(5))]).expect_err("the nodes belong to two clusters");
         assert!(refused.contains("n3 (3) to 0000000000000003, n5 (5) to 0000000000000005"), "{refused}");
     }
 }

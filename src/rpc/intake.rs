@@ -1,6 +1,7 @@
-//! The first steps of every request on the client port: the client's address, the body timeout and the message limits.
+//! The first middleware of the client port: resolves the client's address and enforces the body timeout and
+//! message limits.
 //!
-//! Nothing here reads a body. It only wraps it, so the checks of `access` run before the first byte is read.
+//! Bodies are only wrapped here, not read, so authorization runs before the first byte is read.
 
 use axum::body::{Body, BodyDataStream, Bytes};
 use axum::extract::{Request, State};
@@ -17,7 +18,7 @@ use crate::wire::limits::{CallLimits, too_many_bytes};
 use crate::wire::{Fault, Reason};
 use crate::{front, http};
 
-/// gRPC puts this before each message: a compression flag and the length.
+/// The size of the prefix of each gRPC message: a compression flag and the length.
 const FRAME_HEADER_BYTES: usize = 5;
 
 /// Marks a request that came directly from this host, over loopback and through no proxy.
@@ -64,7 +65,8 @@ pub(super) async fn limit_messages(request: Request) -> Request {
     })
 }
 
-/// Why a body could not be read in one piece: the fault that it ended with, or else its size.
+/// Converts the failure to buffer a body into an error: the error with which the body ended, or otherwise
+/// "request too large".
 pub(super) fn read_fault(error: axum::Error) -> Fault {
     match Status::from_error(error.into()) {
         status if status.details().is_empty() => too_many_bytes(super::REQUEST_BYTES_MAX),
@@ -95,7 +97,8 @@ impl Frames {
         }
     }
 
-    /// The first frame, once it is complete. Its announced length is checked as soon as the header has arrived.
+    /// Returns the first frame once it is complete. Its declared length is checked as soon as the header has
+    /// arrived.
     fn complete(&mut self) -> Result<Option<Bytes>, Fault> {
         let Some(&[_, length @ ..]) = self.buffer.first_chunk::<FRAME_HEADER_BYTES>() else {
             return Ok(None);

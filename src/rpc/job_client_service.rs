@@ -1,7 +1,8 @@
-//! `JobClientService`: JobClients hear how runs ended, and operators see and move what nobody has heard.
+//! `JobClientService`: delivers feedback to JobClients, and lets operators list, retry and drop
+//! unacknowledged feedback.
 //!
-//! A listener's stream is at the leader only: a follower refuses with NOT_LEADER, and the SDK follows the leader. Who asks without a
-//! stream is answered anywhere.
+//! Only the leader serves listener streams: a follower rejects them with NOT_LEADER, and the SDK reconnects
+//! to the leader. Any node accepts long polls.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -57,7 +58,7 @@ impl JobClientService for Clients {
             Place::Here(leader) => self.attach(leader, request).await.map(Response::new),
             Place::At(leader) => {
                 let (address, name) = (&leader.node.client_addr, &leader.node.name);
-                Err(not_leader(&format!("listen at the leader, {address} ({name})")))
+                Err(not_leader(&format!("only the leader serves feedback streams; connect to {address} ({name})")))
             }
         }
     }
@@ -174,7 +175,7 @@ impl Clients {
         Ok(pb::ListFeedbackResponse { feedback, next_page_token, read: mark, total })
     }
 
-    /// A command is bounded; what it leaves over the next one does.
+    /// Proposes commands until the whole selection is processed. Each command handles a bounded batch.
     async fn until_done(
         &self,
         asked: &Asked,
@@ -214,9 +215,9 @@ impl Clients {
             (listening(hello, self.tracker.now()).map_err(wrong)?, request.into_inner());
         let (outbox, inbox) = mpsc::channel(OUTBOX_MESSAGES_MAX);
         let stream = self.tracker.next_stream();
-        // The leader's loop alone keeps the outbox: when it lets go, the responses end.
+        // Only the leader's loop holds the outbox, so the response stream ends when the loop drops it.
         let listens = leader.messages.send(ToLeader::Listen { listening, outbox, stream });
-        listens.map_err(|_| not_leader("this JobTracker no longer leads"))?;
+        listens.map_err(|_| not_leader("this JobTracker is no longer the leader; retry"))?;
         let ended = CancellationToken::new();
         let responses_live = ended.clone().drop_guard();
         let responses = ReceiverStream::new(inbox).map(move |message| {
@@ -240,7 +241,8 @@ fn told(message: ToClient) -> pb::ListenResponse {
     pb::ListenResponse { message: Some(message) }
 }
 
-/// Reads a listener's answers until its stream ends; what is wrong ends it, and the JobClient is told what that was.
+/// Reads a listener's acknowledgements until its stream ends. An invalid message ends the stream with an
+/// error that describes it.
 async fn hear(
     tracker: JobTracker,
     leader: LeaderHandle,
@@ -254,16 +256,16 @@ async fn hear(
         () = ended.cancelled() => Ok(()),
         () = tracker.stopping().cancelled() => Ok(()),
     };
-    // A term that is over has forgotten the stream already.
+    // The send fails only if the leader term has ended, which has already removed the stream.
     let _ = leader.messages.send(ToLeader::Unlisten { stream });
     if let Err(status) = heard {
-        tracing::warn!(stream, problem = status.message(), "a JobClient's message is wrong");
-        // It may be gone.
+        tracing::warn!(stream, problem = status.message(), "closing a JobClient's stream after an invalid message");
+        // The JobClient may already have disconnected.
         let _ = last_word.send(status);
     }
 }
 
-/// No faster than the answers are applied.
+/// Forwards the messages to the leader with backpressure: they are read no faster than they are applied.
 async fn hear_all(
     leader: &LeaderHandle,
     stream: u64,
@@ -279,10 +281,10 @@ async fn hear_all(
     Ok(())
 }
 
-/// How long the leader's loop may take to say who listens.
+/// How long to wait for the leader's loop to list its listeners.
 const SHOW_WITHIN: Duration = Duration::from_secs(1);
 
-/// The JobClients that listen, if this node leads: nobody else knows them.
+/// Returns the connected listeners. Only the leader tracks them, so the list is empty on other nodes.
 pub(super) async fn listeners(tracker: &JobTracker) -> Vec<Listening> {
     let Some(leader) = tracker.leader() else { return Vec::new() };
     let (asked, answer) = tokio::sync::oneshot::channel();

@@ -1,4 +1,4 @@
-//! The job log: of a job, of a run, searched, and followed as it grows.
+//! Reads the job log: by job or run, as a filtered search, or as a live tail.
 
 use std::time::Duration;
 
@@ -20,18 +20,19 @@ use crate::machine::{
 };
 use crate::wire::{Fault, Reason, parse_id, pb, timestamp};
 
-/// Lines that one message of a followed log looks at.
+/// The number of lines that are scanned for one message of a tail.
 const TAIL_LINES: usize = 256;
-/// Messages that wait for a reader; a slower one finds its lines in the feed, or learns how many it missed.
+/// The number of messages buffered for a tail's reader. A slower reader catches up from the feed, or is
+/// informed how many lines it missed.
 const TAIL_MESSAGES: usize = 4;
-/// What is looked for in the lines' text.
+/// The maximum length of the search text.
 const TEXT_CHARS_MAX: usize = 256;
-/// A reader hears from its JobTracker at least so often.
+/// An idle tail sends a keepalive message at this interval.
 const TAIL_SAYS_SOMETHING_EVERY: Duration = Duration::from_secs(3);
 
 pub(super) type Tail = mpsc::Receiver<Result<pb::TailLogsResponse, Status>>;
 
-/// Whose log is read.
+/// Parses the job or run whose log is requested.
 pub(super) fn parse_target(target: Option<pb::get_logs_request::Target>) -> Result<LogOf, Status> {
     let parsed = match target {
         Some(pb::get_logs_request::Target::JobId(id)) => parse_id("job_id", &id).map(LogOf::Job),
@@ -63,7 +64,7 @@ fn not_found(tracker: &JobTracker, of: LogOf) -> Status {
     match of {
         LogOf::Run(run) => super::not_found::run(tracker, run),
         LogOf::Job(job) => super::not_found::job(tracker, &JobRef::Id(job)),
-        LogOf::All => Fault::not_applied(Reason::JobNotFound, "no job is known").into(),
+        LogOf::All => Fault::not_applied(Reason::JobNotFound, "no job was found").into(),
     }
 }
 
@@ -98,7 +99,7 @@ async fn get_page(tracker: &JobTracker, request: pb::GetLogsRequest) -> Result<p
     Ok(pb::GetLogsResponse { entries, next_page_token, at_end, read: mark })
 }
 
-/// Which lines a reader wants.
+/// A parsed filter for log lines.
 #[derive(Clone, Debug)]
 pub(super) struct Wanted {
     of: LogOf,
@@ -106,7 +107,7 @@ pub(super) struct Wanted {
     types: Vec<i32>,
     level_min: i32,
     success: Option<bool>,
-    /// In small letters.
+    /// The search text, in lower case.
     text: String,
     /// Checked with each read, since a job can move out of the scope while its log is followed.
     scope: Scope,
@@ -132,16 +133,17 @@ impl Wanted {
                 run.map_or(LogOf::All, LogOf::Run)
             }
             (false, false) => {
-                problems.add("filter.run_id", "is given beside job_id; give one of them");
+                problems.add("filter.run_id", "cannot be combined with job_id; give only one of them");
                 LogOf::All
             }
         };
         for unknown in filter.types.iter().filter(|known| pb::JobLogType::try_from(**known).is_err()) {
-            problems.add("filter.types", format!("{unknown} is not known to this JobTracker"));
+            problems.add("filter.types", format!("{unknown} is not a type that this JobTracker supports; remove it or upgrade the \
+             JobTracker"));
         }
         let (chars, text) = (filter.text.chars().count(), filter.text.to_lowercase());
         if chars > TEXT_CHARS_MAX {
-            problems.add("filter.text", format!("has {chars} characters; at most {TEXT_CHARS_MAX}"));
+            problems.add("filter.text", format!("has {chars} characters; at most {TEXT_CHARS_MAX} are allowed"));
         }
         let (types, level_min, success) = (filter.types, filter.level_min, filter.success);
         problems.done(Wanted {
@@ -163,7 +165,7 @@ impl Wanted {
             && (self.text.is_empty() || entry.text.to_lowercase().contains(&self.text))
     }
 
-    /// The line that a follower is shown, if it is one of those.
+    /// Returns the entry to send to a tail's reader, or `None` if the line does not match.
     fn shown(&self, rows: &Rows<'_>, view: LogView) -> Result<Option<pb::JobLogEntry>, BaseError> {
         let is_of = match self.of {
             LogOf::All => true,
@@ -184,7 +186,7 @@ impl Wanted {
     }
 }
 
-/// A line with the job that it is of.
+/// Converts a line to its wire form, including the names of its job.
 fn entry(line: &LogLine) -> pb::JobLogEntry {
     pb::JobLogEntry {
         job_id: line.view.run.job.to_string(),
@@ -195,7 +197,7 @@ fn entry(line: &LogLine) -> pb::JobLogEntry {
     }
 }
 
-/// LTS's `success` of a line: whether it tells of nothing that failed.
+/// LTS's `success` flag of a line: true unless the line reports a failure.
 fn is_success(what: &LogWhat) -> bool {
     match what {
         LogWhat::Received
@@ -254,11 +256,12 @@ async fn search_page(
     Ok(pb::SearchLogsResponse { entries, next_page_token: next.unwrap_or_default(), read: mark })
 }
 
-/// The lines as they come, until the reader goes or the node stops.
+/// Streams new lines until the reader disconnects or the node stops.
 pub(super) async fn tail(tracker: &JobTracker, request: pb::TailLogsRequest) -> Result<Tail, Status> {
     let wanted = Wanted::parse(request.filter.unwrap_or_default(), None)?;
     let token = parse_token(&request.token)?;
-    // What was acknowledged before the call is applied here, so that "from now on" is what the caller means by it.
+    // Catch up with everything that was acknowledged before the call, so that the tail starts at the caller's
+    // "now".
     linearize(tracker).await?;
     let (cursor, gap) = tracker.look(|machine| match token {
         Some(number) => machine.feed().seek(number),
@@ -291,7 +294,7 @@ async fn send(
         {
             return;
         }
-        // Before it is read, so that what comes while it is read is noticed.
+        // Reset before reading, so that entries applied during the read trigger another round.
         moves.mark_unchanged();
         let found = next_page(&tracker, &wanted, &mut cursor).await;
         match found {
@@ -302,7 +305,7 @@ async fn send(
             Ok(Page::Empty { more: true }) => continue,
             Ok(Page::Empty { more: false }) => {}
             Err(error) => {
-                // A reader that has gone wants no reason.
+                // The send fails only if the reader has disconnected.
                 let _ = sender.send(Err(storage(&error))).await;
                 return;
             }
@@ -315,7 +318,7 @@ async fn send(
             }
             () = sender.closed() => return,
             () = tracker.stopping().cancelled() => {
-                let fault = Fault::not_applied(Reason::ShuttingDown, "this JobTracker is stopping");
+                let fault = Fault::not_applied(Reason::ShuttingDown, "this JobTracker is stopping; resume the tail on another one");
                 let _ = sender.send(Err(fault.into())).await;
                 return;
             }
@@ -323,13 +326,14 @@ async fn send(
     }
 }
 
-/// What a look at the feed gave.
+/// The result of one read of the feed.
 enum Page {
     Full(pb::TailLogsResponse),
     Empty { more: bool },
 }
 
-/// Most entries bring nothing, which the feed tells without a row.
+/// Reads the next lines of a tail. Most log entries produce no lines, which the feed shows without reading a
+/// row.
 async fn next_page(tracker: &JobTracker, wanted: &Wanted, cursor: &mut Cursor) -> Result<Page, BaseError> {
     let from = *cursor;
     let feed = |machine: &Machine, lines| machine.feed().read(from, machine.applied_index(), lines);
@@ -344,7 +348,7 @@ async fn next_page(tracker: &JobTracker, wanted: &Wanted, cursor: &mut Cursor) -
     Ok(page)
 }
 
-/// What is shown of some lines, and up to where they go.
+/// Filters a batch of lines into a message, and returns it with the cursor after the batch.
 fn page(rows: &Rows<'_>, wanted: &Wanted, fed: Fed) -> Result<(Page, Cursor), BaseError> {
     let mut entries = Vec::new();
     for line in &fed.lines {
@@ -371,6 +375,6 @@ pub(super) fn parse_token(token: &str) -> Result<Option<LineNumber>, Status> {
     let number =
         token.split_once('-').and_then(|(index, ordinal)| Some((index.parse().ok()?, ordinal.parse().ok()?)));
     let wrong =
-        || Fault::not_applied(Reason::PageTokenInvalid, format!("{token:?} is no token of a followed log"));
+        || Fault::not_applied(Reason::PageTokenInvalid, format!("{token:?} is not a valid tail token; use one from an earlier response, or omit it"));
     number.map(Some).ok_or_else(|| wrong().into())
 }

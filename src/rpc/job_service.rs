@@ -1,4 +1,5 @@
-//! `JobService`: what JobClients ask. Each handler: wire to domain, one call, domain to wire.
+//! `JobService`: submits, reads and manages jobs. Each handler converts the request to domain types, makes
+//! one call and converts the result back.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,9 +27,9 @@ use crate::planted::{self, Bug};
 use crate::wire::pb::job_service_server::JobService;
 use crate::wire::{Fault, Reason, parse_id, parse_job, pb, read_duration};
 
-/// The longest that one `Wait` waits; its caller asks again.
+/// The maximum duration of one `Wait` call. The caller then calls again.
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// Runs of a job that are read while others wait.
+/// A job with at most this many runs is read under the state machine's lock, which blocks writers.
 const FEW_RUNS: u64 = 8;
 
 pub(super) struct Jobs(pub(super) JobTracker);
@@ -42,7 +43,7 @@ impl JobService for Jobs {
         let identity = Identity::new(request.into_inner().identity).map_err(|e| wrong(vec![e]))?;
         let done = command(&self.0, Command::ClientOpen(ClientOpen { identity })).await?;
         let Reply::ClientOpened(client) = done.reply else { return Err(mismatch(&done)) };
-        let window = u32::try_from(CLIENT_WINDOW).expect("a window is small");
+        let window = u32::try_from(CLIENT_WINDOW).expect("the window fits in a u32");
         let client_id = client.to_string();
         Ok(Response::new(pb::OpenClientResponse { client_id, window, committed: committed(&done) }))
     }
@@ -55,7 +56,7 @@ impl JobService for Jobs {
         let request = pb::SubmitRequest { jobs: vec![job.unwrap_or_default()], idempotency };
         let request = Request::from_parts(metadata, extensions, request);
         let pb::SubmitResponse { results, committed } = self.submit(request).await?.into_inner();
-        let result = results.into_iter().next().expect("each job has its answer");
+        let result = results.into_iter().next().expect("every job has a result");
         if let Some(refusal) = result.refusal {
             return Err(Fault::from(refusal).into());
         }
@@ -72,7 +73,8 @@ impl JobService for Jobs {
         let key = submit_key(&mut request)?;
         request.jobs.iter_mut().for_each(|job| job.trace = job.trace.take().or_else(|| trace.clone()));
         if request.jobs.len() > SUBMIT_JOBS_MAX {
-            let text = format!("{} jobs in one request; at most {SUBMIT_JOBS_MAX}", request.jobs.len());
+            let text = format!("the request has {} jobs; at most {SUBMIT_JOBS_MAX} are allowed, so split it into \
+             several requests", request.jobs.len());
             return Err(Fault::not_applied(Reason::RequestTooLarge, text).into());
         }
         if request.jobs.iter().any(|job| !job.secret_params.is_empty()) {
@@ -93,7 +95,8 @@ impl JobService for Jobs {
             let results = parsed.into_iter().filter_map(|parsed| parsed.err().map(refused_job)).collect();
             return Ok(Response::new(pb::SubmitResponse { results, committed: None }));
         }
-        // What is refused now may have been accepted when the request first came: the machine knows.
+        // A job that is invalid now may have been accepted in the first attempt of this request. Only the
+        // state machine knows.
         let refused =
             (0..).zip(&parsed).filter(|(_, parsed)| parsed.is_err()).map(|(place, _)| place).collect();
         let submit = Submit { request: key, jobs, refused };
@@ -303,7 +306,7 @@ impl Jobs {
             None => (None, None),
         };
         let (job, scope) = (job_ref(id, task)?, Asking::scope());
-        // Most jobs have a run or two, and are looked at on the spot.
+        // Most jobs have only one or two runs and take the fast path.
         let few = |machine: &Machine| match view(machine.tables(), &job, &scope)? {
             Some(view) if view.runs_made() > FEW_RUNS => Ok(None),
             Some(view) => {
@@ -352,7 +355,8 @@ impl Jobs {
         Ok(pb::ListRunsResponse { runs, next_page_token, read: mark })
     }
 
-    /// The cron of the job that `job` names, if it has one: services submit theirs at every start.
+    /// Returns the stored cron schedule of the existing job with the same task id. Services resubmit their
+    /// cron jobs at every start.
     fn cron_that_it_has(&self, job: &pb::Job) -> Option<CronSchedule> {
         let Some(pb::job::Schedule::Cron(_)) = &job.schedule else { return None };
         let (group, task) =
@@ -375,7 +379,8 @@ impl Jobs {
     }
 }
 
-/// Whose token a job shall name as its submitter's: nobody's while an older release would not read it.
+/// Returns the token name to record as the job's submitter. It is empty while the cluster may include a
+/// release that cannot read the field.
 fn submitter(tracker: &JobTracker) -> String {
     match Asking::now().map(|asking| asking.who) {
         Some(Who::Token { name, .. }) if tracker.look(Machine::feature_level) >= level::AUDIT => name,
@@ -391,7 +396,8 @@ fn with_actor(tracker: &JobTracker, mut spec: JobSpec) -> JobSpec {
     spec
 }
 
-/// A retry asks for the same jobs, though it may be traced as another call.
+/// Computes the idempotency key without the trace contexts, because a retry submits the same jobs but may
+/// have a different trace.
 pub(super) fn submit_key(request: &mut pb::SubmitRequest) -> Result<RequestKey, Status> {
     let idempotency = request.idempotency.take();
     let traces: Vec<_> = request.jobs.iter_mut().map(|job| job.trace.take()).collect();
@@ -400,21 +406,22 @@ pub(super) fn submit_key(request: &mut pb::SubmitRequest) -> Result<RequestKey, 
     key
 }
 
-/// Why somebody acts, in their own words.
+/// Validates the free-text reason that a caller gives for an operation.
 pub(super) fn reason(given: &str) -> Result<String, Status> {
     let chars = given.chars().count();
     if chars > REASON_CHARS_MAX {
-        let problem = format!("has {chars} characters; at most {REASON_CHARS_MAX}");
+        let problem = format!("has {chars} characters; at most {REASON_CHARS_MAX} are allowed");
         return Err(wrong(vec![FieldError::new("reason", problem)]));
     }
     if given.chars().any(char::is_control) {
-        let problem = "holds a control character; one line of printable text is wanted";
+        let problem = "contains a control character; give one line of printable text";
         return Err(wrong(vec![FieldError::new("reason", problem)]));
     }
     Ok(given.to_owned())
 }
 
-/// A job as it will be stored, its calendar checked too; all that is wrong is told at once.
+/// Validates a job, including its cron schedule, and converts it to its stored form. All violations are
+/// reported together.
 pub(super) fn parse(
     has: Option<&CronSchedule>,
     mut job: pb::Job,
@@ -432,8 +439,8 @@ pub(super) fn parse(
     }
 }
 
-/// Puts expression and zone as they are stored in the place of what was typed. What the job `has` already was taken by an older
-/// release and is not new: it stays as it is.
+/// Normalizes the cron expression and time zone to their stored form. A value that equals the job's
+/// `existing` one stays unchanged, because an older release may have accepted it.
 pub(super) fn spell(cron: &mut pb::CronSchedule, has: Option<&CronSchedule>) -> Result<(), Vec<FieldError>> {
     let mut wrong = Vec::new();
     if has.is_none_or(|has| has.expression != cron.expression) {
@@ -471,12 +478,14 @@ fn submitted(answer: &SubmitAnswer) -> pb::SubmitResult {
             pb::SubmitResult { unchanged: true, ..result(pb::SubmitOutcome::Replaced, job, *revision) }
         }
         SubmitAnswer::Conflict(job) => {
-            let fault = Fault::not_applied(Reason::JobExists, format!("live job {job} has this task id"));
+            let fault = Fault::not_applied(Reason::JobExists, format!("active job {job} has the same task id; cancel it, use another task id, or submit \
+             with IGNORE or REPLACE"));
             let refusal = Some(fault.into_refusal());
             pb::SubmitResult { refusal, ..result(pb::SubmitOutcome::Refused, job, 0) }
         }
         SubmitAnswer::Refused => {
-            let text = "it was refused when the request first came";
+            let text = "the job was rejected in the first attempt of this request; submit it again in a \
+             new request";
             let refusal = Some(Fault::not_applied(Reason::InvalidArgument, text).into_refusal());
             pb::SubmitResult {
                 outcome: pb::SubmitOutcome::Refused.into(),
@@ -495,7 +504,7 @@ fn refused_job(violations: Vec<FieldError>) -> pb::SubmitResult {
     }
 }
 
-/// A reply that is none of the command's own.
+/// Converts a rejection, or a reply that belongs to another command, into an error.
 pub(super) fn failed(done: &Committed) -> Status {
     match &done.reply {
         Reply::Refused(refusal) => refused(done, refusal),
@@ -523,7 +532,7 @@ fn view(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<JobView>,
     }
 }
 
-/// A job with what became of all its runs.
+/// Converts a job to its wire form, with the counts of its runs' final states.
 fn stored(rows: &Rows<'_>, busy: &Busy, view: &JobView) -> Result<pb::StoredJob, BaseError> {
     let counts = Some(views::counts(&rows.fates(view.id)?));
     Ok(pb::StoredJob { counts, ..views::job(&Reasons::new(rows, busy), view)? })

@@ -1,4 +1,4 @@
-//! How a stream ends whose other side said something that is wrong: with a status that names it.
+//! Ends a response stream with an error status when the client sends an invalid message.
 
 use std::future::ready;
 
@@ -12,17 +12,18 @@ use super::unread;
 use crate::domain::FieldError;
 use crate::wire::is_connection_lost;
 
-/// Given a status, ends the responses with it.
+/// Sending a status on this channel ends the response stream with it.
 pub(super) type LastWord = oneshot::Sender<Status>;
 
-/// The responses, which end also when the node stops: the leader's loop may not know it yet, and whoever hears the end looks for
-/// the next leader at once.
+/// Wraps `responses` so that the returned sender can end them with an error. They also end when the node
+/// stops: the leader's loop may not have noticed yet, and the client then looks for the next leader at once.
 pub(super) fn ended_by_a_word<T>(
     responses: impl Stream<Item = Result<T, Status>>,
     stopping: CancellationToken,
 ) -> (LastWord, impl Stream<Item = Result<T, Status>>) {
     let (say, said) = oneshot::channel();
-    // Without a word the reading side has ended, which ends no responses.
+    // If the sender is dropped without a status, only the request stream has ended, and the responses
+    // continue.
     let word = async move { said.await.ok() }.shared();
     let ends = {
         let word = word.clone();
@@ -37,20 +38,22 @@ pub(super) fn ended_by_a_word<T>(
     (say, responses.take_until(ends).chain(last))
 }
 
-/// The next message of a client's stream; `None` at its end.
+/// Unwraps the next message of a client's stream. Returns `None` at the end of the stream.
 ///
 /// # Errors
-/// What to end the responses with, if it cannot be read or says nothing that this version knows.
+/// The status with which to end the responses, if the message cannot be decoded or is of a type that this
+/// version does not know.
 pub(super) fn said<Envelope, Message>(
     read: Result<Option<Envelope>, Status>,
     message: impl FnOnce(Envelope) -> Option<Message>,
 ) -> Result<Option<Message>, Status> {
     let read = match read {
-        // The connection broke, and with it the way back.
+        // The connection is lost, so no error can be sent back.
         Err(status) if is_connection_lost(&status) => None,
         Err(status) => return Err(unread::fault(&status).map_or(status, Status::from)),
         Ok(read) => read,
     };
-    let unknown = || FieldError::new("message", "is missing, or of a newer version than this JobTracker's");
+    let unknown = || FieldError::new("message", "is missing or of a type that this JobTracker does not support; send a known type or \
+     upgrade the JobTracker");
     read.map(|envelope| message(envelope).ok_or_else(|| wrong(vec![unknown()]))).transpose()
 }

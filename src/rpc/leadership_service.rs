@@ -1,4 +1,4 @@
-//! `LeadershipService`: LTS's available and unavailable events, as a stream.
+//! `LeadershipService`: streams leader changes as LTS's "available" and "unavailable" events.
 
 use std::pin::Pin;
 
@@ -13,7 +13,7 @@ use crate::wire::pb;
 use crate::wire::pb::leadership_service_server::LeadershipService;
 use crate::wire::pb::subscribe_response::Leadership as Event;
 
-/// Events that may wait for a subscriber; more than that would be a storm of elections.
+/// The number of events buffered for a subscriber. Only an election storm would produce more.
 const EVENTS_MAX: usize = 16;
 
 pub(super) struct LeadershipFeed(pub(super) JobTracker);
@@ -32,7 +32,8 @@ impl LeadershipService for LeadershipFeed {
     }
 }
 
-/// Who cannot reach a majority hears nothing of the next leader, so that a leader looks by itself.
+/// Sends an event whenever the leadership changes. A leader that is cut off from the majority does not learn
+/// of its successor, so a leader also polls its own state.
 async fn feed(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResponse, Status>>) {
     let (mut leadership, mut leader) = (tracker.leadership(), tracker.watch_leader());
     let look_every = tracker.options().raft.election_timeout_min.into();
@@ -67,8 +68,9 @@ async fn feed(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResp
     }
 }
 
-/// A leader is available when it has recovered, until a majority has not answered it for as long as others wait before they
-/// elect; of another node's recovery this one knows nothing and need not.
+/// This node is available as leader once it has recovered, and until a majority has been unresponsive for the
+/// election timeout. A remote leader counts as available, because this node neither knows nor needs its
+/// recovery state.
 fn event(tracker: &JobTracker, seen: &Leadership) -> Event {
     let patience = tracker.options().raft.election_timeout_max.into();
     let works_here = || tracker.leader().is_some() && !tracker.raft().metrics().is_cut_off(patience);

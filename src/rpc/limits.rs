@@ -1,4 +1,4 @@
-//! The replicated limits: shown, and changed by name.
+//! Reads the replicated cluster limits and changes them by name.
 
 use tonic::Status;
 
@@ -12,7 +12,7 @@ use crate::machine::reply::Refusal;
 use crate::machine::{Command, Machine, Reply};
 use crate::wire::pb;
 
-/// How often a change is tried again because somebody else changed the limits meanwhile.
+/// The maximum number of attempts when concurrent changes to the limits cause conflicts.
 const TRIES: u32 = 5;
 
 pub(super) async fn get(
@@ -24,7 +24,8 @@ pub(super) async fn get(
     Ok(pb::GetLimitsResponse { limits: shown(&limits), read: mark })
 }
 
-/// Takes what changes into the limits as they are, and proposes the whole unless they have become others.
+/// Applies the changes to the current limits and proposes the result as a compare-and-swap, which is retried
+/// on conflict.
 pub(super) async fn set(
     tracker: &JobTracker,
     mut request: pb::SetLimitsRequest,
@@ -60,7 +61,7 @@ fn changed(old: Limits, changes: &[pb::LimitChange]) -> Result<Limits, Vec<Field
             None if unknown.len() >= 5 => break,
             None => {
                 let names: Vec<&str> = FIELDS.iter().map(|field| field.name).collect();
-                let problem = format!("{:?} is no limit; there are {}", change.name, names.join(", "));
+                let problem = format!("{:?} is not a known limit; expected one of {}", change.name, names.join(", "));
                 unknown.push(FieldError::new("changes.name", problem));
             }
         }

@@ -1,4 +1,4 @@
-//! `JobService.ListJobs` and `.CountJobs`.
+//! `JobService.ListJobs` and `JobService.CountJobs`, and the validation of list filters.
 
 use bytes::Bytes;
 use tonic::{Request, Response, Status};
@@ -14,7 +14,7 @@ use crate::jobtracker::{Asking, JobTracker};
 use crate::machine::{Entry, GroupView, JobFilter, JobList, Machine, Place, Queue, Span};
 use crate::wire::{parse_id, pb, read_timestamp};
 
-/// Job ids that one request may name.
+/// The maximum number of job ids in one request.
 const IDS_MAX: usize = 1_000;
 
 pub(super) async fn list_jobs(
@@ -29,7 +29,8 @@ pub(super) async fn list_jobs(
     page::within_an_answer(request.page_size, fitting, one_page).await.map(Response::new)
 }
 
-/// The kinds that a caller may see, of one that he asks for or of all; what is no kind is told with all else that is wrong.
+/// Returns the kinds that the caller may list: the requested kind, or all in its scope. An invalid kind is
+/// skipped here and reported later with the other violations.
 pub(super) fn kinds<T>(tracker: &JobTracker, request: &Request<T>, asked: &str) -> Result<Vec<Kind>, Status> {
     let asked: Vec<String> =
         Some(asked).filter(|kind| !kind.is_empty()).map(str::to_owned).into_iter().collect();
@@ -78,7 +79,7 @@ pub(super) fn filters(request: &pb::ListJobsRequest) -> Filters {
     Filters::of("jobs", &same)
 }
 
-/// What a request lists; all that is wrong with it is told at once.
+/// Parses the queue and the filter of a request. All violations are reported together.
 pub(super) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter), Status> {
     let mut problems = Problems::default();
     let mut filter = JobFilter { task_id_prefix: request.task_id_prefix.clone(), ..JobFilter::default() };
@@ -89,7 +90,7 @@ pub(super) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     filter.job_type = request.job_type().to_domain();
     (filter.priority_min, filter.priority_max) = (request.priority_min, request.priority_max);
     if request.job_ids.len() > IDS_MAX {
-        problems.add("job_ids", format!("has {} ids; at most {IDS_MAX}", request.job_ids.len()));
+        problems.add("job_ids", format!("has {} ids; at most {IDS_MAX} are allowed", request.job_ids.len()));
     }
     filter.ids = request
         .job_ids
@@ -100,7 +101,7 @@ pub(super) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     for state in request.states() {
         match views::wanted_state(state) {
             Some(state) => filter.states.push(state),
-            None => problems.add("states", format!("{state:?} is not a state to filter by")),
+            None => problems.add("states", format!("{state:?} cannot be used as a filter; remove it")),
         }
     }
     filter.created = problems.span("create_time", request.create_time);
@@ -116,18 +117,18 @@ pub(super) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
         pb::Queue::Repeat => Queue::Repeat,
         pb::Queue::Finished => Queue::Finished,
         pb::Queue::Dead => Queue::Dead,
-        // Jobs are suspended as a whole, so that this queue is a state and has no order of its own.
+        // Jobs are suspended as a whole, so this queue is a state filter and has no order of its own.
         pb::Queue::Suspended => {
             let suspended = views::wanted_state(pb::JobState::Suspended).into_iter().collect();
             if !filter.states.is_empty() && filter.states != suspended {
-                problems.add("states", "are of another queue: what is in QUEUE_SUSPENDED is suspended");
+                problems.add("states", "conflicts with QUEUE_SUSPENDED, which holds only suspended jobs; omit the states");
             }
             filter.states = suspended;
             Queue::Jobs
         }
     };
     if pb::Queue::try_from(request.queue).is_err() {
-        problems.add("queue", format!("{} is not known to this JobTracker", request.queue));
+        problems.add("queue", format!("{} is not a queue that this JobTracker supports; choose another or upgrade the JobTracker", request.queue));
     }
     problems.done((queue, filter))
 }
@@ -196,7 +197,7 @@ fn add(total: &mut pb::JobCounts, one: &pb::JobCounts) {
     total.reclaimed += one.reclaimed;
 }
 
-/// All that is wrong with a request's filters.
+/// Collects the violations in a request's filters.
 #[derive(Debug, Default)]
 pub(super) struct Problems(Vec<FieldError>);
 
@@ -209,7 +210,7 @@ impl Problems {
         read.map_err(|problem| self.0.push(problem)).ok()
     }
 
-    /// A name to filter by; empty is none.
+    /// Parses a name to filter by. An empty string means no filter.
     pub(super) fn name<T>(
         &mut self,
         field: &'static str,
@@ -232,7 +233,7 @@ impl Problems {
         if let (Some(from), Some(to)) = (span.from, span.to)
             && from >= to
         {
-            self.add(field, format!("begins at {from} and ends at {to}: nothing is within"));
+            self.add(field, format!("the range from {from} to {to} is empty; the start must be before the end"));
         }
         span
     }

@@ -1,5 +1,5 @@
-//! `ClusterService.ExportLog` and `.Digest`: what this node has applied. Its own answers, never passed on: that they
-//! are the same on all nodes is what one wants to see.
+//! `ClusterService.ExportLog` and `ClusterService.Digest`: the entries that this node has applied. These
+//! calls are never forwarded, because their purpose is to compare nodes.
 
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -9,12 +9,12 @@ use super::export::{digest, record};
 use crate::jobtracker::{JobTracker, LogTail};
 use crate::wire::{Fault, Reason, pb, timestamp};
 
-/// Records that wait for their reader.
+/// The number of records buffered for the reader.
 const RECORDS_MAX: usize = 16;
 
 pub(super) type Records = mpsc::Receiver<Result<pb::ExportLogResponse, Status>>;
 
-/// The records that were asked for, until the reader goes or the node stops.
+/// Streams the requested records until the reader disconnects or the node stops.
 pub(super) fn export(tracker: &JobTracker, request: &pb::ExportLogRequest) -> Result<Records, Status> {
     let tail = tracker.tail_log(request.from_index, request.follow).map_err(failed)?;
     let (sender, records) = mpsc::channel(RECORDS_MAX);
@@ -37,7 +37,7 @@ async fn send(
             Ok(Some(entry)) => sender.send(Ok(record(&entry))).await,
             Ok(None) => return,
             Err(error) => {
-                // A reader that has gone wants no reason.
+                // The send fails only if the reader has disconnected.
                 let _ = sender.send(Err(failed(error))).await;
                 return;
             }
@@ -48,7 +48,7 @@ async fn send(
     }
 }
 
-/// The digest of this node's tables once they are far enough.
+/// Returns the digest of this node's tables once it has applied the requested index.
 pub(super) async fn digest_at(
     tracker: &JobTracker,
     request: &pb::DigestRequest,

@@ -1,6 +1,8 @@
-//! What JobTrackers log, and changes of it without a restart. Whichever one is asked asks the others, one hop.
+//! Reads and changes the JobTrackers' log filters without a restart. The node that receives the call forwards
+//! it to the others (one hop).
 //!
-//! Nothing of it is replicated: a node that does not answer is named in the answer, and the others change all the same.
+//! The filters are not replicated. An unreachable node is reported in the response, and the other nodes are
+//! still changed.
 
 use std::time::Duration;
 
@@ -20,7 +22,7 @@ use crate::wire::{Fault, Reason, duration, pb, read_duration};
 
 type Other = MonitorServiceClient<Channel>;
 
-/// How long another JobTracker may take.
+/// The timeout of a call to another JobTracker.
 const ASK_WITHIN: Duration = Duration::from_secs(2);
 const KEEP_FOR_DEFAULT: Millis = Millis::from_secs(600);
 const KEEP_FOR_MAX: Millis = Millis::from_secs(86_400);
@@ -63,7 +65,8 @@ pub(super) async fn set(
     Ok(pb::SetLogLevelResponse { nodes: sorted(own, join_all(others).await) })
 }
 
-/// Into the audit, by the JobTracker that was asked first. Nobody waits for it: the log is wanted most where no leader is.
+/// Records the change in the audit log, on the JobTracker that first received the call. It does not wait for
+/// the commit, because logs are needed most when there is no leader.
 fn note(tracker: &JobTracker, told: &pb::SetLogLevelRequest) {
     if Asking::now().is_some_and(|asking| asking.is_relayed) {
         return;
@@ -73,7 +76,7 @@ fn note(tracker: &JobTracker, told: &pb::SetLogLevelRequest) {
     tokio::spawn(in_the_same_name(async move { tracker.note(NoteOf::LogLevelSet, node, filter).await }));
 }
 
-/// The other JobTrackers that are meant, and whether this one is.
+/// Returns the other JobTrackers that the call targets, and whether it targets this one.
 fn asked(tracker: &JobTracker, relayed: bool, node: &str) -> Result<(Vec<Member>, bool), Status> {
     let metrics = tracker.raft().metrics();
     let is_meant = |name: &str, id: String| node.is_empty() || node == name || node == id;
@@ -85,7 +88,7 @@ fn asked(tracker: &JobTracker, relayed: bool, node: &str) -> Result<(Vec<Member>
     let others: Vec<Member> =
         members.filter(|member| is_meant(&member.node.name, member.id.to_string())).collect();
     if others.is_empty() && !here {
-        let text = format!("no jobtracker {node:?} is known");
+        let text = format!("no JobTracker has the name or id {node:?}; `raftsman cluster status` lists the members");
         return Err(Fault::not_applied(Reason::NodeNotFound, text).into());
     }
     Ok((others, here))
@@ -96,7 +99,7 @@ fn keep_for(span: Option<prost_types::Duration>) -> Result<Duration, FieldError>
     let span = span.map(read_duration).transpose().map_err(|problem| wrong(problem.to_string()))?;
     let span = span.unwrap_or(KEEP_FOR_DEFAULT);
     if span == Millis::ZERO || span > KEEP_FOR_MAX {
-        return Err(wrong(format!("is {span}; up to {KEEP_FOR_MAX}")));
+        return Err(wrong(format!("is {span}; must be more than zero and at most {KEEP_FOR_MAX}")));
     }
     Ok(span.into())
 }
@@ -116,14 +119,14 @@ fn change(tracker: &JobTracker, filter: &str, keep_for: Duration) -> pb::NodeLog
 fn own(tracker: &JobTracker) -> pb::NodeLogLevel {
     let node = tracker.name().to_owned();
     let Some(log) = LogFilter::of_this_process() else {
-        return pb::NodeLogLevel { node, problem: "its log is not its own".into(), ..Default::default() };
+        return pb::NodeLogLevel { node, problem: "logging is controlled by the process that embeds this JobTracker".into(), ..Default::default() };
     };
     let LogFilterNow { filter, configured, stays } = log.now();
     let stays = stays.map(|stays| duration(stays.into()));
     pb::NodeLogLevel { node, filter, configured_filter: configured, stays, problem: String::new() }
 }
 
-/// What another JobTracker says, or why it says nothing.
+/// Calls another JobTracker. A failure is returned in the `problem` field.
 async fn one<Asked>(
     tracker: &JobTracker,
     member: Member,
@@ -138,10 +141,10 @@ where
         ask(Other::new(channel)).await.map_err(|status| status.message().to_owned())
     };
     let answer = tokio::time::timeout(ASK_WITHIN, answer).await;
-    let answer = answer.unwrap_or_else(|_| Err("no answer in time".into()));
+    let answer = answer.unwrap_or_else(|_| Err("the request timed out".into()));
     match answer.map(|nodes| nodes.into_iter().next()) {
         Ok(Some(node)) => node,
-        Ok(None) => silent(member, "it says nothing of its log".into()),
+        Ok(None) => silent(member, "the response contains no log level".into()),
         Err(problem) => silent(member, problem),
     }
 }

@@ -1,4 +1,5 @@
-//! The console's login: a token becomes a cookie that no script can read and no other site can send.
+//! The console's login: exchanges a token for an `HttpOnly`, `SameSite=Strict` cookie, which scripts cannot
+//! read and other sites cannot send.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -22,12 +23,12 @@ use crate::tls::Mode;
 use crate::wire::{Fault, Reason};
 use crate::{front, http};
 
-/// A working day; then the console asks again.
+/// The cookie's lifetime: one working day, after which the user logs in again.
 const LASTS_SECONDS: u32 = 12 * 3600;
-/// So many wrong tokens of one address, and it waits.
+/// Rate limit: an address with this many failed logins is blocked until its window ends.
 const TRIES_MAX: u32 = 10;
 const TRIES_WITHIN: Duration = Duration::from_secs(60);
-/// Addresses whose tries are counted.
+/// The maximum number of addresses whose failed logins are tracked.
 const ADDRESSES_MAX: usize = 10_000;
 const BODY_BYTES_MAX: usize = 4096;
 
@@ -46,7 +47,7 @@ pub(super) fn routes(tracker: JobTracker) -> Router {
         .with_state(desk)
 }
 
-/// The body is the token, as it is.
+/// Handles `POST /login`. The body is the raw token.
 async fn login(
     State(desk): State<Desk>,
     origin: Option<Extension<Origin>>,
@@ -55,7 +56,7 @@ async fn login(
 ) -> Response {
     let from = origin.map(|Extension(origin)| origin.from.ip());
     if from.is_some_and(|from| !desk.may_try(from)) {
-        let mut text = format!("{TRIES_MAX} wrong tokens within a minute; wait another one");
+        let mut text = format!("too many failed logins ({TRIES_MAX} within a minute); wait a minute and try again");
         if front::is_forwarded(&headers) && desk.tracker.options().trusted_proxies.is_empty() {
             text += ". All clients of a proxy share this limit unless it is in listen.trusted_proxies";
         }
@@ -79,7 +80,8 @@ async fn logout(State(desk): State<Desk>) -> Response {
 }
 
 impl Desk {
-    /// Browsers send a cookie to all ports of a host, so where this one speaks TLS alone it is for TLS alone.
+    /// Sets the cookie. Browsers send cookies to all ports of a host, so it is marked `Secure` if this port
+    /// requires TLS.
     fn cookie(&self, token: &str, seconds: u32) -> Response {
         let secure = if self.tracker.options().tls.clients == Mode::Require { "; Secure" } else { "" };
         let set =

@@ -1,7 +1,8 @@
-//! LTS's HTTP commands of a JobTracker, on the client port: `/{nodeIdentity}/{command}`, by GET or by a form, answered in
-//! LTS's form. They call what the gRPC services call.
+//! LTS's HTTP commands for a JobTracker, served on the client port at `/{nodeIdentity}/{command}`. They take
+//! GET or form parameters, respond in LTS's format, and use the same handlers as the gRPC services.
 //!
-//! The identity is the node's name, or `-`. Each command is a route of its own, since gRPC's paths have the same shape.
+//! The identity is the node's name or `-`. Each command has its own route, because gRPC paths have the same
+//! shape.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,14 +27,14 @@ use crate::process::Probe;
 use crate::wire::pb::job_service_server::JobService;
 use crate::wire::{ANY_IDENTITY, Fault, LtsAnswer, Reason, lts_parameters, pb};
 
-/// One job and its parameters, with room for how a form escapes them.
+/// Enough for one job and its parameters after form encoding.
 const BODY_BYTES_MAX: usize = 256 << 10;
 
 /// Commands that change nothing.
 const LOOKS: [&str; 2] = ["status_check_cmd", "job_load_cmd"];
 /// Commands that describe the JobTracker's process, which is in no token's scope.
 const ABOUT_THE_PROCESS: [&str; 1] = ["jvm_info_get_cmd"];
-/// Commands that change something, by GET too.
+/// Commands that change state, even when they are sent by GET.
 const CHANGES: [&str; 2] = ["job_add_cmd", "trigger_job_manually_cmd"];
 
 #[derive(Clone)]
@@ -90,11 +91,11 @@ async fn answer(
         Ok(said) => (StatusCode::OK, said),
         Err(fault) => (status_of(fault.reason), refused(&fault)),
     };
-    let body = serde_json::to_string(&said).expect("an answer can be written as JSON") + "\n";
+    let body = serde_json::to_string(&said).expect("the response serializes") + "\n";
     (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
-/// LTS knew 200, 400 and 500; a cluster that cannot be asked now is 503.
+/// LTS used only 200, 400 and 500. Raftsman adds 503 for a cluster that is temporarily unavailable.
 fn status_of(reason: Reason) -> StatusCode {
     match reason.http_status() {
         429 | 503 | 504 => StatusCode::SERVICE_UNAVAILABLE,
@@ -110,10 +111,10 @@ fn refused(fault: &Fault) -> LtsAnswer {
 }
 
 fn missing(parameter: &'static str) -> Fault {
-    Fault::wrong_fields(vec![FieldError::new(parameter, "is missing")])
+    Fault::wrong_fields(vec![FieldError::new(parameter, "is missing; add it as a query or form parameter")])
 }
 
-/// By which the same command may be repeated.
+/// Takes the optional `requestId` parameter, which makes retries idempotent.
 fn request_id(parameters: &mut Parameters) -> Option<pb::Idempotency> {
     let request_id = parameters.remove("requestId")?;
     Some(pb::Idempotency { request_id, ..pb::Idempotency::default() })
@@ -125,7 +126,7 @@ impl Commands {
         if [name, ANY_IDENTITY].contains(&identity) {
             return Ok(());
         }
-        let problem = format!("this is {name:?}, not {identity:?}; - means whichever node answers");
+        let problem = format!("this node is {name:?}, not {identity:?}; use its name, or - for any node");
         Err(Fault::wrong_fields(vec![FieldError::new("identity", problem)]))
     }
 
@@ -160,7 +161,7 @@ impl Commands {
     }
 
     async fn trigger(&self, mut parameters: Parameters) -> Said {
-        // LTS said success even when one of them was missing.
+        // LTS reported success even when one of these parameters was missing.
         let node_group = parameters.remove("nodeGroup").ok_or_else(|| missing("nodeGroup"))?;
         let job = parameters.remove("jobId").ok_or_else(|| missing("jobId"))?;
         let target = match job.parse::<JobId>() {
@@ -173,7 +174,7 @@ impl Commands {
         let done =
             Jobs(self.tracker.clone()).trigger(Request::new(request)).await.map_err(fault)?.into_inner();
         if done.outcome() == pb::TriggerOutcome::NotFound {
-            return Err(Fault::not_applied(Reason::JobNotFound, "there is no such job"));
+            return Err(Fault::not_applied(Reason::JobNotFound, "no such job exists; check jobId and nodeGroup"));
         }
         let outcome = done.outcome().as_str_name().trim_start_matches("TRIGGER_OUTCOME_").to_owned();
         let obj = json!({ "job_id": done.job_id, "outcome": outcome, "run_id": done.run_id });

@@ -1,6 +1,7 @@
-//! The client port: gRPC services, health and metrics on one listener.
+//! The client port: one listener for the gRPC services, the HTTP API, the console, health checks and metrics.
 //!
-//! An edge only: wire to domain, one call, domain to wire. Each handler fits a screen. `front` stands before all of it.
+//! This layer has no scheduling logic. A handler converts the request to domain types, calls the JobTracker
+//! and converts the result back. The checks in `front` run before every handler.
 
 mod about;
 mod access;
@@ -103,7 +104,8 @@ use crate::wire::pb::task_tracker_service_server::TaskTrackerServiceServer;
 
 const _: () = assert!(crate::wire::limits::JOBS_MAX == crate::machine::limits::SUBMIT_JOBS_MAX);
 
-/// A ping is sent after so long without traffic. Dead TaskTrackers are noticed sooner, by their heartbeats.
+/// The idle time after which an HTTP/2 ping is sent. Dead TaskTrackers are detected sooner, by their missing
+/// heartbeats.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Flow control windows, large enough for batches.
@@ -175,13 +177,13 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         .await
 }
 
-/// What grpcurl and its like ask for what there is.
+/// The gRPC reflection service, which tools such as grpcurl use to discover the API.
 fn reflection() -> ServerReflectionServer<impl ServerReflection> {
     let protocol = Builder::configure().register_encoded_file_descriptor_set(DESCRIPTORS);
-    protocol.build_v1().expect("a test makes the descriptors")
+    protocol.build_v1().expect("the generated descriptors are valid")
 }
 
-/// All that this node is called anywhere in its settings, and what its machine is called.
+/// Returns the accepted `Host` names: every name and address of this node in its settings, and the host name.
 fn hosts(tracker: &JobTracker) -> Hosts {
     let (options, node, machine) = (tracker.options(), tracker.node(), process::host());
     let own = [tracker.name(), &node.client_addr, &node.peer_addr, &machine];

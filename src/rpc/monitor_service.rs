@@ -1,4 +1,4 @@
-//! `MonitorService`: series, queues as they are, processes.
+//! `MonitorService`: time series, current queue statistics, process information, slow entries and log levels.
 
 use std::time::Duration;
 
@@ -20,11 +20,11 @@ use crate::wire::pb::monitor_service_client::MonitorServiceClient;
 use crate::wire::pb::monitor_service_server::MonitorService;
 use crate::wire::{Fault, Reason, duration, pb, read_duration, read_timestamp, timestamp};
 
-/// What LTS's charts showed unless told.
+/// The default time range of a query, as in LTS's charts.
 const STRETCH_DEFAULT: Millis = Millis::from_secs(3 * 3600);
-/// How long another JobTracker may take to tell of itself.
+/// The timeout of a request for another JobTracker's process information.
 const ASK_WITHIN: Duration = Duration::from_secs(2);
-/// Where the newest sample of a TaskTracker is looked for.
+/// How many minutes back to search for a TaskTracker's newest sample.
 const SAMPLE_MINUTES: u64 = 10;
 
 pub(super) struct Monitor(pub(super) JobTracker);
@@ -101,7 +101,7 @@ impl MonitorService for Monitor {
             return Ok(told);
         }
         if self.0.leader().is_none() {
-            return Err(not_leader("only the leader knows what was slow, and it does not answer"));
+            return Err(not_leader("only the leader tracks slow entries, and it is not reachable; retry"));
         }
         let entries = self.0.slow().since(self.0.now() - last).iter().map(slow_entry).collect();
         Ok(Response::new(pb::ListSlowEntriesResponse { jobtracker: self.0.name().to_owned(), entries }))
@@ -156,7 +156,7 @@ impl Monitor {
         })
     }
 
-    /// The other JobTracker of this name.
+    /// Finds another JobTracker by name.
     fn member(&self, name: &str) -> Option<Member> {
         let metrics = self.0.raft().metrics();
         let mut members = metrics.voters.into_iter().chain(metrics.learners);
@@ -185,30 +185,31 @@ impl Monitor {
 }
 
 fn unknown(name: &str) -> Status {
-    Fault::not_applied(Reason::NodeNotFound, format!("no jobtracker or tasktracker {name:?} is known")).into()
+    Fault::not_applied(Reason::NodeNotFound, format!("no JobTracker or TaskTracker is named {name:?}; check the name with `raftsman node list`")).into()
 }
 
-/// One hop, to the JobTracker itself.
+/// Forwards the request to the JobTracker that it names (one hop).
 async fn ask(
     tracker: &JobTracker,
     member: &Member,
     request: &Request<pb::GetProcessRequest>,
 ) -> Result<Response<pb::GetProcessResponse>, Status> {
     let unreachable = |problem: String| {
-        let text = format!("jobtracker {} does not answer: {problem}", member.node.name);
+        let text = format!("JobTracker {} is not reachable: {problem}; check `raftsman cluster status`", member.node.name);
         Status::from(Fault::not_applied(Reason::NodeNotFound, text))
     };
     let asked = async {
         let channel = relay::connect(tracker, &member.node.client_addr).await;
         let channel = channel.map_err(|error| unreachable(error.to_string()))?;
-        // It is asked for itself, so that two who do not agree on names never ask each other for ever.
+        // The forwarded request names no node, so two nodes that disagree about names cannot forward it in a
+        // loop.
         let itself = relay::relayed(relay::with(request, pb::GetProcessRequest::default()));
         let answer = MonitorServiceClient::new(channel).get_process(itself).await?;
         let name = &request.get_ref().identity;
         let is_it = answer.get_ref().process.as_ref().is_some_and(|it| it.identity == *name);
-        if is_it { Ok(answer) } else { Err(unreachable("another one is at its address".into())) }
+        if is_it { Ok(answer) } else { Err(unreachable("a different JobTracker is listening at its address".into())) }
     };
-    tokio::time::timeout(ASK_WITHIN, asked).await.map_err(|_| unreachable("no answer in time".into()))?
+    tokio::time::timeout(ASK_WITHIN, asked).await.map_err(|_| unreachable("the request timed out".into()))?
 }
 
 fn query(request: &pb::QuerySeriesRequest, now: Timestamp) -> Result<Query, FieldError> {
@@ -313,7 +314,8 @@ fn process_info(process: &ProcessInfo) -> pb::ProcessInfo {
     }
 }
 
-/// What the last sample said; of one that told nothing yet, who it is.
+/// Describes a TaskTracker from its newest sample. Without a sample, only its identity and slots are filled
+/// in.
 fn tracker_info(view: &TrackerView, sample: Option<(Timestamp, TrackerStats)>) -> pb::ProcessInfo {
     let who = pb::ProcessInfo {
         identity: view.identity.to_string(),
@@ -345,7 +347,7 @@ mod tests {
     fn a_query_has_defaults_and_names_what_is_wrong() {
         let now = Timestamp::from_millis(7 * 3_600_000);
         let ask = |request: pb::QuerySeriesRequest| query(&request, now);
-        let plain = ask(pb::QuerySeriesRequest::default()).expect("defaults are right");
+        let plain = ask(pb::QuerySeriesRequest::default()).expect("the defaults are valid");
         assert_eq!(
             (plain.of, plain.series.first().map(|series| series.name)),
             (Of::NodeGroup, Some("receiveJobNum"))
@@ -353,13 +355,13 @@ mod tests {
         let names = vec!["memorybytes".to_owned()];
         let scope = pb::SeriesScope::Tasktracker.into();
         let told = ask(pb::QuerySeriesRequest { scope, names: names.clone(), ..Default::default() });
-        assert_eq!(told.expect("the case does not matter").series[0].name, "memoryBytes");
+        assert_eq!(told.expect("names are case-insensitive").series[0].name, "memoryBytes");
         let wrong =
-            ask(pb::QuerySeriesRequest { names, ..Default::default() }).expect_err("of another scope");
+            ask(pb::QuerySeriesRequest { names, ..Default::default() }).expect_err("the series belongs to another scope");
         assert_eq!(wrong.field, "names");
         let step = Some(duration(Millis::new(1500)));
         assert_eq!(
-            ask(pb::QuerySeriesRequest { step, ..Default::default() }).expect_err("no minute").field,
+            ask(pb::QuerySeriesRequest { step, ..Default::default() }).expect_err("the step is not a whole number of minutes").field,
             "step"
         );
     }

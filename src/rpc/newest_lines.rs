@@ -1,7 +1,9 @@
-//! The job log with its newest lines first. It is kept run by run, and runs overlap.
+//! Pages through the job log with the newest lines first. The log is stored run by run, and runs overlap in
+//! time.
 //!
-//! So a block of many lines is put into the order of time, and each page is the next part of it: the block is read again from
-//! where it began, and what was told already is passed over by its time. What came meanwhile is newer, and passed over too.
+//! So a block of many lines is sorted by time, and each page returns the next part of that block. For each
+//! page the block is read again from its start, and lines that were already returned are skipped by their
+//! time. Lines added in the meantime are newer and are skipped too.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -10,19 +12,21 @@ use std::str::FromStr;
 use crate::domain::Timestamp;
 use crate::machine::{BaseError, LogLine, LogPlace, Page};
 
-/// More would make each page slow; what overlaps further than that comes out of order.
+/// A larger block would slow down every page. Runs that overlap by more than one block are returned out of
+/// order.
 const BLOCK_LINES: usize = 500;
 
-/// Where a page goes on.
+/// The position at which the next page starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Place {
-    /// Where the block begins; none for the first one.
+    /// The start of the block, or `None` for the first block.
     block: Option<LogPlace>,
-    /// The time of the last line, and how many lines of that time were told.
+    /// The time of the last returned line, and how many lines with that time were returned.
     told: Option<(Timestamp, usize)>,
 }
 
-/// A page of at most `limit` lines. `read` gives so many lines from a place on, run by run.
+/// Returns a page of at most `limit` lines. `read` returns a given number of lines from a position, run by
+/// run.
 pub(super) fn page(
     place: Place,
     limit: usize,
@@ -46,7 +50,7 @@ pub(super) fn page(
     Ok(Page { rows: lines.split_off(passed), next })
 }
 
-/// The block's place, and behind a bar what was told of it.
+/// Formats the cursor as the block's start, then `|` and the returned part of the block.
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(block) = &self.block {
@@ -80,7 +84,7 @@ mod tests {
     fn line(at: u64) -> LogLine {
         let view = LogView {
             at: Timestamp::from_millis(at),
-            run: "42.0/0".parse().expect("it is a run"),
+            run: "42.0/0".parse().expect("the run id is valid"),
             execution: None,
             tracker: None,
             position: None,
@@ -92,7 +96,7 @@ mod tests {
 
     /// Reads all pages of two blocks, as lists of times.
     fn pages(limit: usize, blocks: &[&[u64]; 2]) -> Vec<Vec<u64>> {
-        let second: LogPlace = "e 1000 42.0/0 0 0.0/0 0.0/0 0.0".parse().expect("it is a place");
+        let second: LogPlace = "e 1000 42.0/0 0 0.0/0 0.0/0 0.0".parse().expect("the position is valid");
         let (mut place, mut pages) = (Place::default(), Vec::new());
         loop {
             let read = |from: Option<LogPlace>, _| {
@@ -100,10 +104,10 @@ mod tests {
                 let rows = blocks[usize::from(from.is_some())].iter().map(|at| line(*at)).collect();
                 Ok(Page { rows, next })
             };
-            let page = page(place, limit, read).expect("it is read");
+            let page = page(place, limit, read).expect("the read succeeds");
             pages.push(page.rows.iter().map(|line| line.view.at.as_millis()).collect());
             let Some(next) = page.next else { return pages };
-            place = next.to_string().parse().expect("a place is read as it is written");
+            place = next.to_string().parse().expect("a printed cursor can be parsed");
             assert_eq!(place, next);
         }
     }

@@ -1,4 +1,5 @@
-//! `NodeService`: JobTrackers, TaskTrackers and the JobClients that listen, on or off and since when.
+//! `NodeService`: lists JobTrackers, TaskTrackers, listening JobClients and their connection history, and
+//! manages node groups.
 
 use std::fmt;
 use std::str::FromStr;
@@ -30,7 +31,8 @@ impl NodeService for Nodes {
         &self,
         request: Request<pb::ListNodesRequest>,
     ) -> Result<Response<pb::ListNodesResponse>, Status> {
-        // It alone knows who listens, and what TaskTrackers say of themselves.
+        // Only the leader knows the listening JobClients and the details that TaskTrackers report about
+        // themselves.
         if request.get_ref().consistency() != pb::Consistency::Stale {
             let told = relay::from_leader(&self.0, &request, |leader, request| async move {
                 NodeServiceClient::new(leader).list_nodes(request).await
@@ -154,7 +156,7 @@ impl NodeService for Nodes {
     }
 }
 
-/// Where a node stands in the list; its id tells apart two JobClients of one identity.
+/// A node's sort position in the list. The id distinguishes two JobClients with the same identity.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Place {
     node_type: i32,
@@ -172,7 +174,7 @@ impl Place {
 
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // No name has a line break.
+        // Names never contain a line break, so it can serve as the separator.
         write!(f, "{}\n{}\n{}\n{}", self.node_type, self.node_group, self.identity, self.id)
     }
 }
@@ -188,7 +190,7 @@ impl FromStr for Place {
     }
 }
 
-/// The first `limit` nodes after a place, and the last one's place if there are more.
+/// Returns the first `limit` nodes after a cursor, and the cursor of the last one if more nodes follow.
 fn one_page(nodes: Vec<pb::Node>, after: Option<&Place>, limit: usize) -> (Vec<pb::Node>, Option<Place>) {
     let mut placed: Vec<(Place, pb::Node)> = nodes.into_iter().map(|node| (Place::of(&node), node)).collect();
     placed.retain(|(place, _)| after.is_none_or(|after| place > after));
@@ -200,7 +202,8 @@ fn one_page(nodes: Vec<pb::Node>, after: Option<&Place>, limit: usize) -> (Vec<p
 fn event_filter(request: &pb::ListNodeEventsRequest) -> Result<NodeEventFilter, Status> {
     let mut problems = Problems::default();
     if pb::NodeType::try_from(request.r#type).is_err() {
-        problems.add("type", format!("{} is not known to this JobTracker", request.r#type));
+        problems.add("type", format!("{} is not a node type that this JobTracker supports; choose another or upgrade the \
+         JobTracker", request.r#type));
     }
     let filter = NodeEventFilter {
         node_type: match request.r#type() {
@@ -330,7 +333,7 @@ mod tests {
         let names = |page: &[pb::Node]| page.iter().map(|node| node.identity.clone()).collect::<Vec<_>>();
         let (page, next) = one_page(all(&["w3", "w1", "w2"]), None, 2);
         assert_eq!(names(&page), ["n1", "w1"]);
-        let next: Place = next.expect("there is more").to_string().parse().expect("it reads what it wrote");
+        let next: Place = next.expect("more nodes follow").to_string().parse().expect("a printed cursor can be parsed");
         let (page, next) = one_page(all(&["w0", "w2", "w3"]), Some(&next), 3);
         assert_eq!(names(&page), ["w2", "w3", "a b"]);
         assert_eq!(next, None, "that was the last page");

@@ -31,16 +31,16 @@ fn retention(tracker: &JobTracker, group: Option<&NodeGroup>) -> String {
         tracker.look(|machine| (machine.tables().meta().limits, machine.tables().is_history_full(group)));
     let (kept, runs_max) = (in_largest_unit(limits.finished_kept), limits.finished_runs_max);
     if !is_full {
-        return format!("finished runs are removed after `finished_kept` = {kept}");
+        return format!("finished runs are removed after `finished_retention` = {kept}");
     }
     let which = group.map_or("a node group".to_owned(), |group| format!("node group {group}"));
     format!(
-        "{which} has reached `finished_runs_max` = {runs_max}, so its oldest finished runs are removed before \
-         `finished_kept` = {kept}"
+        "{which} has reached `finished_runs_max` = {runs_max}, so its oldest finished runs are \
+         removed before `finished_retention` = {kept}"
     )
 }
 
-/// `7d` rather than `604800s`.
+/// Formats a duration in its largest exact unit: `7d` rather than `604800s`.
 fn in_largest_unit(duration: Millis) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m")];
     match units.into_iter().find(|(unit, _)| duration.get() >= *unit && duration.get().is_multiple_of(*unit))

@@ -1,5 +1,5 @@
-//! Pages of listings: how large one is, and by which token the next one goes on. Keyset, so that pages stay right while rows
-//! come and go; a token knows which filters it was given out for.
+//! Page sizes and page tokens of listings. Keyset pagination keeps pages correct while rows are added and
+//! removed. A token includes a fingerprint of the filters for which it was issued.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -14,12 +14,12 @@ use crate::wire::{Fault, Reason};
 
 const SIZE_DEFAULT: usize = 50;
 const SIZE_MAX: usize = 1000;
-/// The most bytes of a page's rows: gRPC clients take answers of 4 MiB unless they are told otherwise.
+/// The maximum size of a page's rows. By default, gRPC clients accept responses of up to 4 MiB.
 const BYTES_MAX: usize = 3 << 20;
-/// Hexadecimal digits of the filters' fingerprint.
+/// The number of hexadecimal digits of the filters' fingerprint in a token.
 const FINGERPRINT_DIGITS: usize = 16;
 
-/// The number of rows of a page: 50 unless told, 1,000 at most.
+/// Returns the number of rows per page: 50 by default and at most 1,000.
 pub(super) fn size(asked: i32) -> usize {
     match usize::try_from(asked) {
         Ok(0) | Err(_) => SIZE_DEFAULT,
@@ -31,8 +31,9 @@ pub(super) fn order(newest_first: bool) -> Order {
     if newest_first { Order::Newest } else { Order::Oldest }
 }
 
-/// A page that fits into an answer: if its rows are too large it is read again, with as many as fit, and the next page goes on
-/// after them. `fitting` is [`fitting`] of the answer's rows.
+/// Reads a page that fits into one response. If the rows are too large, the page is read again with as many
+/// rows as fit, and the next page continues after them. The closure applies [`rows_that_fit`] to the
+/// response's rows.
 pub(super) async fn within_an_answer<Answer, Reading>(
     page_size: i32,
     fitting: impl Fn(&Answer) -> Option<usize>,
@@ -51,7 +52,8 @@ where
     }
 }
 
-/// How many of the rows fit into an answer, if not all do. One does: a job has little more than 1 MiB at most.
+/// Returns how many rows fit into a response, or `None` if all do. One row always fits, because a job is at
+/// most slightly larger than 1 MiB.
 pub(super) fn fitting(rows: &[impl Message]) -> Option<usize> {
     let mut bytes = 0;
     let too_many = rows.iter().position(|row| {
@@ -61,7 +63,7 @@ pub(super) fn fitting(rows: &[impl Message]) -> Option<usize> {
     too_many.map(|rows| rows.max(1))
 }
 
-/// The last row of the page before; `None` for the first page.
+/// Parses a plain token, which names the last row of the previous page. Returns `None` for the first page.
 pub(super) fn after<T: FromStr>(token: &str) -> Result<Option<T>, Status> {
     if token.is_empty() {
         return Ok(None);
@@ -70,29 +72,30 @@ pub(super) fn after<T: FromStr>(token: &str) -> Result<Option<T>, Status> {
 }
 
 fn wrong(token: &str) -> Status {
-    Fault::not_applied(Reason::PageTokenInvalid, format!("{token:?} is no page token of this listing")).into()
+    Fault::not_applied(Reason::PageTokenInvalid, format!("{token:?} is not a valid page token for this listing; start again from the first page")).into()
 }
 
-/// A request's filters: the request without what differs from page to page.
+/// A fingerprint of a request's filters, that is, of the fields that stay the same from page to page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Filters(u64);
 
 impl Filters {
-    /// Of a listing's name and its request, of which the caller has taken the page's size and token and the consistency.
+    /// Hashes a listing's name and its request. The caller must first clear the page size, the page token and
+    /// the consistency.
     pub(super) fn of(listing: &str, request: &impl Message) -> Filters {
         Filters(xxh3_64(&[listing.as_bytes(), &request.encode_to_vec()].concat()))
     }
 
-    /// The token that goes on after a place.
+    /// Returns the token of the page that starts after `cursor`.
     pub(super) fn token(self, place: &impl Display) -> String {
         let place: String = place.to_string().bytes().map(|byte| format!("{byte:02x}")).collect();
         format!("{:016x}{place}", self.0)
     }
 
-    /// The place of a token; `None` for the first page.
+    /// Returns the cursor in a token, or `None` for the first page.
     ///
     /// # Errors
-    /// If it is no token, or one of other filters.
+    /// If the token is malformed or was issued for different filters.
     pub(super) fn place<T: FromStr>(self, token: &str) -> Result<Option<T>, Status> {
         if token.is_empty() {
             return Ok(None);
@@ -102,14 +105,14 @@ impl Filters {
             parts.and_then(|(filters, place)| Some((u64::from_str_radix(filters, 16).ok()?, text(place)?)));
         let Some((filters, place)) = parts else { return Err(wrong(token)) };
         if filters != self.0 {
-            let text = "the page token was given out for other filters; list from the first page again";
+            let text = "the page token was issued for other filters; start again from the first page";
             return Err(Fault::not_applied(Reason::PageTokenInvalid, text).into());
         }
         place.parse().map(Some).map_err(|_| wrong(token))
     }
 }
 
-/// The text of hexadecimal digits.
+/// Decodes hexadecimal digits into a string.
 fn text(digits: &str) -> Option<String> {
     let digits = digits.as_bytes();
     let pair = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
@@ -129,7 +132,7 @@ mod tests {
         assert_eq!([0, -5, 7, 5000].map(size), [50, 50, 7, 1000]);
     }
 
-    /// Rows of one size, of which there are 1,000.
+    /// Returns the number of rows in one page of a listing whose rows all have the same size.
     async fn rows_of_a_page(row_bytes: usize, page_size: i32) -> usize {
         let row = || pb::JobLogEntry { text: "x".repeat(row_bytes), ..Default::default() };
         let read = async |rows| Ok(std::iter::repeat_with(row).take(size(rows)).collect::<Vec<_>>());
@@ -158,7 +161,7 @@ mod tests {
             |token: &str, filters: Filters| filters.place::<Place>(token).unwrap_err().message().to_owned();
         assert!(told(&token, stock).contains("other filters"));
         for wrong in ["42.0", "é", &token[..20], &format!("{token}0"), &format!("{}zz", &token[..16])] {
-            assert!(told(wrong, trade).contains("no page token"), "{wrong}");
+            assert!(told(wrong, trade).contains("not a valid page token"), "{wrong}");
         }
         assert!(after::<u64>("x").is_err());
     }

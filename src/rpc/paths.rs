@@ -1,5 +1,5 @@
-//! What answers on the client port where no handler does: gRPC's paths take gRPC's calls alone, and where nothing is, a
-//! browser gets the console and anybody else a line that says so.
+//! Fallback responses of the client port. gRPC paths accept only gRPC calls. On an unknown path, a browser
+//! gets the console and any other client gets a short list of the available routes.
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -12,23 +12,24 @@ use tonic::Status;
 use super::unread;
 use crate::console;
 
-const WHAT_THERE_IS: &str = "there is nothing at this path: /v1 has the HTTP API, which /docs explains; /livez, /readyz, \
-    /metrics and /version are for GET, LTS's commands are at /-/COMMAND, and all else is gRPC\n";
+const WHAT_THERE_IS: &str = "no route matches this path. The HTTP API is at /v1 and is documented at /docs. /livez, \
+ /readyz, /metrics and /version accept GET, LTS's commands are at /-/COMMAND, and all other \
+ paths are gRPC.\n";
 
 pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
     let media_type = headers.get(CONTENT_TYPE).map(|value| value.as_bytes());
     media_type.is_some_and(|media_type| media_type.starts_with(b"application/grpc"))
 }
 
-/// tonic reads whatever comes to a path of its services as a call, by any method and of any type. Web pages may send
-/// `text/plain` to anybody without asking first, and that is no call.
+/// Rejects non-gRPC requests to gRPC paths. tonic would treat a request with any method and content type as a
+/// call, and web pages can send `text/plain` to any host without a CORS preflight.
 pub(super) async fn only_calls(request: Request, next: Next) -> Response {
     if request.method() != Method::POST {
-        return (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "POST")], "this path takes gRPC calls\n")
+        return (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "POST")], "this path accepts only gRPC calls, which use POST\n")
             .into_response();
     }
     if !is_grpc(request.headers()) {
-        let text = "this path takes gRPC calls, whose content-type is application/grpc\n";
+        let text = "this path accepts only gRPC calls, which use content-type application/grpc\n";
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     }
     next.run(request).await

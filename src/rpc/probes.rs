@@ -1,6 +1,7 @@
-//! `/livez`, `/readyz`, `/metrics`, `/version` for orchestrators and Prometheus, beside gRPC on the client port.
+//! Serves `/livez`, `/readyz`, `/metrics` and `/version` on the client port, for orchestrators and
+//! Prometheus.
 //!
-//! Liveness never depends on a quorum: restarting a node does not bring one back. Readiness does.
+//! Readiness depends on a quorum. Liveness does not, because restarting a node does not restore a quorum.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +17,12 @@ use super::rights::Need;
 use crate::domain::Right;
 use crate::jobtracker::JobTracker;
 
-/// A follower this many entries behind is not ready,
+/// A node that is more than this many entries behind is not ready.
 const LAG_MAX: u64 = 100_000;
-/// nor is one that has not applied in this time what was committed when it began.
+/// A node is not ready if it needs longer than this to apply the entries that were already committed.
 const BEHIND_MAX: Duration = Duration::from_secs(10);
-/// After so long without a word the leader may be gone, or does not reach this node. It says something several times a second.
+/// After this long without contact, the leader may be down or unable to reach this node. Heartbeats arrive
+/// several times per second.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 pub(super) fn routes(tracker: JobTracker, called: Arc<Called>) -> Router {
@@ -52,14 +54,15 @@ async fn readyz(State(tracker): State<JobTracker>) -> (StatusCode, String) {
     }
 }
 
-/// What does not keep clients away, and yet somebody should know.
+/// Returns warnings that operators should see but that do not make the node unready.
 fn what_is_wrong(tracker: &JobTracker) -> String {
     tracker.time_stands_for().map_or_else(String::new, |ahead| {
-        format!("cluster time is {ahead} ahead of the clocks: what waits for a time waits; see `raftsman help operations`\n")
+        format!("cluster time is {ahead} ahead of the clocks, so scheduled runs and retries are \
+         delayed; see `raftsman help operations`\n")
     })
 }
 
-/// None when clients may be sent here.
+/// Returns the reason why the node is not ready, or `None` if it can serve clients.
 pub(super) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
     let (raft, metrics) = (tracker.raft(), tracker.raft().metrics());
     if raft.is_removed() {
@@ -75,7 +78,7 @@ pub(super) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
             () => "no leader is known".into(),
         });
     };
-    // A node that was started again remembers who led: that is no sign that the leader reaches it.
+    // A restarted node remembers the last leader, which does not prove that the leader can reach it.
     let silence = match leader.id == raft.id() {
         true => raft.quorum_silence().filter(|_| metrics.voters.len() > 1).unwrap_or_default(),
         false => raft.leader_silence().unwrap_or(Duration::MAX),
@@ -84,9 +87,9 @@ pub(super) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
     if tracker.stopping().is_cancelled() {
         Some("stopping".into())
     } else if silence == Duration::MAX {
-        Some(format!("the leader, {}, has not called this node yet", leader.node.name))
+        Some(format!("the leader, {}, has not contacted this node yet", leader.node.name))
     } else if silence > SILENCE_MAX.max(2 * Duration::from(tracker.options().raft.election_timeout_max)) {
-        Some(format!("nothing was heard of the others for {} s", silence.as_secs()))
+        Some(format!("no contact with the other JobTrackers for {} s", silence.as_secs()))
     } else if metrics.committed_index.saturating_sub(metrics.applied_index) > LAG_MAX || behind > BEHIND_MAX {
         Some(format!("too far behind: {} s", behind.as_secs()))
     } else {

@@ -1,10 +1,10 @@
-//! How far a run is, which no table knows.
+//! Adds the reported progress to a run. Progress is held in memory and not stored in any table.
 
 use crate::domain::{ExecutionId, Identity};
 use crate::jobtracker::JobTracker;
 use crate::wire::pb;
 
-/// Says it of a run that executes, if its TaskTracker's stream is at this node.
+/// Sets the progress of an executing run, if its TaskTracker's stream is connected to this node.
 pub(super) fn add(tracker: &JobTracker, run: Option<&mut pb::Run>) {
     let Some(run) = run.filter(|run| run.state() == pb::RunState::Executing) else { return };
     let Some(attempt) = run.attempts.last() else { return };

@@ -1,15 +1,16 @@
-//! Executions on their way to a TaskTracker, in messages that every gRPC client takes.
+//! Converts dispatched executions into `Push` messages that stay within the default size limit of gRPC
+//! clients.
 
 use prost::encoding::message::encoded_len;
 
 use crate::machine::reply::Push;
 use crate::wire::{duration, pb, timestamp};
 
-/// The most bytes of the jobs of one `Push`: half of what gRPC clients take unless they are told otherwise. One job always
-/// fits, with its payload of at most 1 MiB.
+/// The maximum size of the jobs in one `Push`: half of the default limit of gRPC clients. One job always
+/// fits, because its payload is at most 1 MiB.
 const PUSH_BYTES_MAX: usize = 2 << 20;
 
-/// As few messages as there can be, in order.
+/// Packs the executions, in order, into as few messages as possible.
 pub(super) fn in_messages(pushes: Vec<Push>, term: u64) -> Vec<pb::Push> {
     let mut messages = vec![pb::Push::default()];
     let mut bytes = 0;
@@ -20,7 +21,7 @@ pub(super) fn in_messages(pushes: Vec<Push>, term: u64) -> Vec<pb::Push> {
             bytes = 0;
         }
         bytes += size;
-        messages.last_mut().expect("there is one from the start").jobs.push(job);
+        messages.last_mut().expect("the list starts with one message").jobs.push(job);
     }
     messages
 }
@@ -37,7 +38,7 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         kind: spec.kind.to_string(),
         content_type: spec.content_type.to_string(),
         payload: spec.payload.clone(),
-        // Here alone the secret ones are told.
+        // This is the only place where secret params are sent out.
         params: spec.params.clone().into_iter().chain(spec.secret_params.reveal().clone()).collect(),
         attempt: push.attempt,
         retries: push.retries,
@@ -79,13 +80,13 @@ mod tests {
         }
     }
 
-    /// How many jobs each message has; each is within what a gRPC client takes by default.
+    /// Returns the number of jobs in each message, and asserts that every message is within the size limit.
     fn split(pushes: Vec<Push>) -> Vec<usize> {
         let count = pushes.len() as u64;
         let messages = in_messages(pushes, 3);
         assert!(messages.iter().all(|message| message.encoded_len() <= PUSH_BYTES_MAX));
         let pushed = messages.iter().flat_map(|message| &message.jobs).map(|job| job.execution);
-        assert!(pushed.eq(1..=count), "each once, in order");
+        assert!(pushed.eq(1..=count), "every job is pushed once, in order");
         messages.iter().map(|message| message.jobs.len()).collect()
     }
 

@@ -1,7 +1,7 @@
-//! Calls that another JobTracker answers: one hop, marked as such, and what a hop that broke means to the caller.
+//! Forwards calls to another JobTracker. A forwarded call is marked, so that it takes at most one hop.
 //!
-//! A JobTracker's own refusals pass as they are. What the connection says instead is no answer: whether the call was done is
-//! not known then, and nobody may take it for a refusal.
+//! The other JobTracker's errors are passed on unchanged. A transport error leaves the outcome of the call
+//! unknown, so it must never be reported as a rejection.
 
 use std::time::Duration;
 
@@ -18,22 +18,25 @@ use crate::raft::Member;
 use crate::tls::Connector;
 use crate::wire::{Fault, Reason};
 
-/// By what an announced call is known.
+/// The random id that links a forwarded call to its announcement.
 #[derive(Clone, Copy, Debug)]
 struct Ticket(u64);
 
-/// Marks a relayed call, so that it is relayed once only. Its value is the ticket, if it was announced.
+/// The header that marks a forwarded call, so that it is not forwarded again. Its value is the ticket, if the
+/// call was announced.
 const RELAYED: &str = "x-raftsman-relayed";
 const CONNECT_WITHIN: Duration = Duration::from_secs(1);
-/// A relay sends a ping after so long without traffic: who waits for the answer hears from the relay alone.
+/// The idle time after which the forwarding node pings. The caller is connected only to this node, so this
+/// node must detect a dead peer.
 const KEEPALIVE: Duration = Duration::from_secs(1);
 
-/// What another JobTracker announced the call by, if it comes from one that did.
+/// Returns the ticket of a call that another JobTracker announced and forwarded.
 pub(super) fn ticket(headers: &HeaderMap) -> Option<u64> {
     headers.get(RELAYED)?.to_str().ok()?.parse().ok()
 }
 
-/// Tells a member for whom the call is that follows, so that it knows from where it comes; older ones do not ask.
+/// Sends the original caller's address to `member` ahead of a forwarded call. This is skipped at feature
+/// levels whose releases do not use it.
 pub(super) async fn announce<T>(tracker: &JobTracker, member: &Member, request: &mut Request<T>) {
     if tracker.look(Machine::feature_level) < level::AUDIT {
         return;
@@ -42,7 +45,7 @@ pub(super) async fn announce<T>(tracker: &JobTracker, member: &Member, request: 
     let ticket = fastrand::u64(..);
     match tracker.raft().announce(member, ticket, from, CONNECT_WITHIN).await {
         Ok(()) => drop(request.extensions_mut().insert(Ticket(ticket))),
-        Err(error) => tracing::debug!(%error, member = member.node.name, "a call was not announced"),
+        Err(error) => tracing::debug!(%error, member = member.node.name, "could not announce a forwarded call"),
     }
 }
 
@@ -50,7 +53,7 @@ pub(super) fn is_relayed<T>(request: &Request<T>) -> bool {
     request.metadata().contains_key(RELAYED)
 }
 
-/// The request as it is sent on, by the same caller.
+/// Builds the request to forward, with the original caller's credentials.
 pub(super) fn relayed<T>(request: Request<T>) -> Request<T> {
     let bearer = request.extensions().get::<Caller>().and_then(Caller::bearer);
     let ticket = request.extensions().get::<Ticket>().copied();
@@ -63,14 +66,14 @@ pub(super) fn relayed<T>(request: Request<T>) -> Request<T> {
     request
 }
 
-/// Another message of the same caller.
+/// Builds a request with a different message for the same caller.
 pub(super) fn with<T, U>(request: &Request<T>, message: U) -> Request<U> {
     let mut other = Request::new(message);
     other.extensions_mut().clone_from(request.extensions());
     other
 }
 
-/// A connection to the client port of another JobTracker.
+/// Connects to the client port of another JobTracker.
 pub(super) async fn connect(
     tracker: &JobTracker,
     client_addr: &str,
@@ -85,7 +88,8 @@ pub(super) async fn connect(
         .await
 }
 
-/// The leader's answer, for what it alone knows; none if this node leads or was asked by another one, or if none comes soon.
+/// Fetches information that only the leader has. Returns `None` if this node is the leader, the call was
+/// already forwarded, or the leader does not respond in time.
 pub(super) async fn from_leader<Q: Clone, A, Calling>(
     tracker: &JobTracker,
     request: &Request<Q>,
@@ -103,22 +107,25 @@ where
     tokio::time::timeout(CONNECT_WITHIN, asked).await.ok().flatten()
 }
 
-/// How a relayed call failed: as the other JobTracker said, or, if it said nothing, unknown.
+/// Maps the error of a forwarded call. The other JobTracker's error is unchanged, and a transport error
+/// becomes an unknown outcome.
 pub(super) fn failed(status: Status) -> Status {
     no_answer(status, Reason::OutcomeUnknown)
 }
 
-/// The same for a stream, which is opened anew with whoever leads then.
+/// Maps the error of a forwarded stream. A transport error becomes NOT_LEADER, so that the client reopens the
+/// stream at the current leader.
 pub(super) fn stream_failed(status: Status) -> Status {
     no_answer(status, Reason::NotLeader)
 }
 
-/// Only a JobTracker gives details.
+/// Only a JobTracker's errors have details, so a status without them is a transport error.
 fn no_answer(status: Status, reason: Reason) -> Status {
     if !status.details().is_empty() {
         return status;
     }
-    let text = format!("the JobTracker that was asked next did not answer: {}", status.message());
+    let text = format!("the call was forwarded to another JobTracker, which did not respond ({}); retry with the \
+     same request id or sequence number", status.message());
     Fault::unknown(reason, text).retry_after(Duration::from_millis(50)).into()
 }
 
@@ -127,7 +134,8 @@ mod tests {
     use super::*;
     use crate::wire::Certainty;
 
-    /// A leader that hung and was killed ended agents for good: this is what its relay hears.
+    /// These are the errors that a forwarding node gets when a hung leader is killed. Reporting them as
+    /// rejections would stop TaskTrackers permanently.
     #[test]
     fn a_broken_hop_is_never_a_refusal() {
         for broken in [
@@ -146,7 +154,7 @@ mod tests {
 
     #[test]
     fn what_a_jobtracker_answered_passes_as_it_is() {
-        let refused = Fault::not_applied(Reason::MajorityAtRisk, "1 of the 2 voters would answer");
+        let refused = Fault::not_applied(Reason::MajorityAtRisk, "only 1 of the 2 remaining voters is reachable");
         assert_eq!(Fault::from(failed(refused.clone().into())), refused);
         assert_eq!(Fault::from(stream_failed(refused.clone().into())), refused);
     }

@@ -1,8 +1,9 @@
 //! Ends open calls when their token is revoked or expires.
 //!
-//! It wraps the gRPC services, which the HTTP API calls too, so a new streaming call needs no code here. Every message of a
-//! stream and the response of a long poll are checked against the node's current state before they are sent. A short call whose
-//! request has arrived runs to its end, so that the caller learns the outcome of a change.
+//! This wraps the gRPC services, which the HTTP API also calls, so a new streaming call needs no code here.
+//! Every message of a stream and the response of a long poll are checked against the node's current state
+//! before they are sent. A short call whose request has arrived runs to completion, so that the caller learns
+//! the outcome of a change.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -51,7 +52,8 @@ pub(super) async fn while_valid(
     }
 }
 
-/// Acknowledgements that came with the call may have been applied.
+/// The error for an interrupted call. Its outcome is unknown, because acknowledgements in the call may have
+/// been applied.
 fn interrupted(why: &Stranger) -> Status {
     Fault::unknown(Reason::Unauthenticated, why.to_string()).into()
 }
@@ -68,7 +70,7 @@ impl Watch {
         Watch { tracker: tracker.clone(), validity: validity.clone(), ended }
     }
 
-    /// Also makes the task wake up when the credential ends.
+    /// Whether the credential has ended. Also registers the task to be woken when it does.
     fn has_ended(&mut self, context: &mut Context<'_>) -> bool {
         self.ended.poll_unpin(context).is_ready()
     }

@@ -1,4 +1,5 @@
-//! Which right each call needs: the one list of it. A test looks that no call is missing.
+//! The table of the right that each call requires, and of how token scopes apply to it. A test checks that no
+//! call is missing.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -6,12 +7,12 @@ use std::sync::LazyLock;
 use crate::domain::Right;
 use crate::wire::json::PROTOCOL;
 
-/// What must be known of a caller.
+/// The requirement that a caller must meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
-    /// Nothing: probes, and what decides by itself.
+    /// No requirement: probes, and calls that authorize the caller themselves.
     Nothing,
-    /// Who he is.
+    /// Any valid token.
     Token,
     Right(Right),
     /// A right, for a route that is safe for scoped tokens.
@@ -52,7 +53,7 @@ pub(super) fn shape_of(path: &str) -> Option<CallShape> {
     SHAPES.get(path).copied().unwrap_or_else(other)
 }
 
-/// The need of a gRPC call, by its service and method. What is not here is for admins, until somebody thinks of it.
+/// Returns the requirement of a gRPC call. A call that is not listed is restricted to admins.
 pub(super) fn of_call(service: &str, method: &str) -> Need {
     listed(service, method).unwrap_or(Need::Right(Right::Administer))
 }
@@ -62,7 +63,7 @@ fn listed(service: &str, method: &str) -> Option<Need> {
     let [see, submit, work, operate, administer] =
         [Right::See, Right::Submit, Right::Work, Right::Operate, Right::Administer].map(Need::Right);
     Some(match (service, method) {
-        // It is asked where there is no token yet, and looks by itself who may.
+        // `Init` is called before any token exists, and authorizes the caller itself.
         ("ClusterService", "Init") => Nothing,
         ("LeadershipService", "Subscribe")
         | ("CalendarService", "PreviewCron")
@@ -81,7 +82,7 @@ fn listed(service: &str, method: &str) -> Option<Need> {
             | "SetSlots",
         )
         | ("JobClientService", "RetryFeedback" | "DropFeedback")
-        // It tells who does what, everywhere.
+        // The audit log shows the actions of all users in all node groups.
         | ("AuditService", "ListAudit") => operate,
         (
             "JobService",
@@ -109,7 +110,7 @@ fn listed(service: &str, method: &str) -> Option<Need> {
     })
 }
 
-/// Calls that are about no node group, so that whoever has a token for some of them may make them too.
+/// Whether the call concerns no node group, so that a scoped token may make it too.
 pub(super) fn is_about_no_group(service: &str, method: &str) -> bool {
     matches!(
         (service, method),
@@ -120,23 +121,24 @@ pub(super) fn is_about_no_group(service: &str, method: &str) -> bool {
     )
 }
 
-/// Calls that tell of all node groups, though they can be asked for one: whoever has a token for some may not make them.
+/// Whether the call can expose all node groups even with a filter for one, so that a scoped token may not
+/// make it.
 pub(super) fn is_about_all_groups(service: &str, method: &str) -> bool {
     matches!((service, method), ("AuditService", "ListAudit"))
 }
 
-/// Calls that tell of jobs of all kinds unless a job is named.
+/// Whether the call returns jobs of all kinds unless it names a job.
 pub(super) fn is_about_all_kinds(service: &str, method: &str) -> bool {
     matches!((service, method), ("JobService", "SearchLogs" | "TailLogs"))
 }
 
-/// Calls that act on a whole node group or TaskTracker, whatever the kinds of its jobs.
+/// Whether the call acts on a whole node group or TaskTracker, regardless of the kinds of its jobs.
 pub(super) fn affects_all_kinds(service: &str, method: &str) -> bool {
     service == "NodeService" && of_call(service, method) != Need::Right(Right::See)
 }
 
-/// Calls that check each job when they reach it: commands through `machine::guard`, the others by filtering. For these, a job that is
-/// gone must not fail the whole call or its retry.
+/// Whether the call checks each job when it reaches it: commands through `machine::guard`, other calls by
+/// filtering. For these calls, a job that no longer exists must not fail the whole call or its retry.
 pub(super) fn checks_each_job(service: &str, method: &str) -> bool {
     matches!(
         (service, method),
@@ -158,7 +160,8 @@ pub(super) fn checks_each_job(service: &str, method: &str) -> bool {
     )
 }
 
-/// Calls whose handler looks at the node group itself: streams, and what names runs of any group.
+/// Whether the handler checks the node group itself. This applies to streams and to calls that may name runs
+/// of any group.
 pub(super) fn looks_itself(service: &str, method: &str) -> bool {
     matches!((service, method), ("TaskTrackerService", "Session") | ("JobClientService", "Listen" | "Hear"))
 }
@@ -172,7 +175,7 @@ mod tests {
         for service in PROTOCOL.services().filter(|service| service.full_name().starts_with("raftsman.v1.")) {
             for call in service.methods() {
                 let (service, method) = (service.name(), call.name());
-                assert!(listed(service, method).is_some(), "{service}.{method} needs a line here");
+                assert!(listed(service, method).is_some(), "{service}.{method} is missing from the table of rights");
             }
         }
     }

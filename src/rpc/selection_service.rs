@@ -1,7 +1,8 @@
-//! `SelectionService`: the same done to many jobs.
+//! `SelectionService`: bulk operations on jobs and runs.
 //!
-//! A selection is a list of ids that its caller keeps, so that no leader and no JobTracker has to outlive it. Each act of a step is
-//! the call for one job with a request id of its own: a step that is asked for again finds what is done, and does the rest.
+//! A selection is a list of ids that the caller holds, so it survives leader changes and restarts. Each
+//! operation of a batch is the ordinary single-job call with its own derived request id. A retried batch
+//! therefore skips the completed operations and applies the rest.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,15 +22,16 @@ use crate::wire::pb::job_service_server::JobService as _;
 use crate::wire::pb::selection_service_server::SelectionService;
 use crate::wire::{Fault, Reason, pb};
 
-/// Ids of one selection: some 1.5 MB, and gRPC clients take answers of 4 MiB.
+/// The maximum number of ids in a selection: about 1.5 MB, within the 4 MiB that gRPC clients accept.
 const SELECTED_MAX: usize = 100_000;
-/// Rows that are read together.
+/// The number of rows per read while a selection is built.
 const PAGE: usize = 2_000;
-/// Acts of one step.
+/// The maximum number of operations in one request.
 const ACTS_MAX: usize = 1_000;
-/// Acts under way at a time: enough to share entries of the log, and few beside what others ask for.
+/// The number of operations in flight: enough to share log entries, and few enough not to crowd out other
+/// requests.
 const TOGETHER: usize = 256;
-/// How long an act waits that could not be done now.
+/// The default delay before an operation is retried.
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) struct Selections(pub(super) JobTracker);
@@ -90,7 +92,7 @@ impl SelectionService for Selections {
     }
 }
 
-/// What a row of a list is taken as; in the order of submits.
+/// The job or run that a listed row selects. Values sort in submission order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Taken {
     Job(JobId),
@@ -114,15 +116,15 @@ fn selected(taken: &BTreeSet<Taken>, more: bool) -> Response<pb::SelectJobsRespo
     Response::new(pb::SelectJobsResponse { ids: taken.iter().map(id).collect(), more })
 }
 
-/// All that is wrong with a step is told before any of it is done.
+/// Validates a bulk request. All violations are reported before any operation is applied.
 fn checked(request: &pb::ActOnJobsRequest) -> Result<pb::JobAct, Status> {
     let act = request.act();
     let mut problems = Vec::new();
     if act == pb::JobAct::Unspecified {
-        problems.push(FieldError::new("act", "is missing, or newer than this JobTracker"));
+        problems.push(FieldError::new("act", "is missing or not supported by this JobTracker; give an action such as CANCEL"));
     }
     if request.ids.len() > ACTS_MAX {
-        let problem = format!("has {} ids; at most {ACTS_MAX} in one request", request.ids.len());
+        let problem = format!("has {} ids; at most {ACTS_MAX} are allowed in one request", request.ids.len());
         problems.push(FieldError::new("ids", problem));
     }
     let is_of_runs =
@@ -142,10 +144,10 @@ fn checked(request: &pb::ActOnJobsRequest) -> Result<pb::JobAct, Status> {
     if problems.is_empty() { Ok(act) } else { Err(wrong(problems)) }
 }
 
-/// Done, or why not.
+/// The result of one operation: applied, or the reason why not.
 type Answer = Result<(), pb::RefusedAct>;
 
-/// One act of a step.
+/// One operation of a bulk request.
 struct One {
     act: pb::JobAct,
     id: String,
@@ -154,7 +156,8 @@ struct One {
 }
 
 impl One {
-    /// What can be done a moment later is tried again until then; a change of the leader is a delay.
+    /// Runs the operation, and retries transient errors until the deadline. A leader change therefore only
+    /// delays it.
     async fn done(self, tracker: &JobTracker, until: Instant) -> Result<Answer, Status> {
         loop {
             let refused = |outcome: &str, message: &str| {
@@ -180,7 +183,7 @@ impl One {
         }
     }
 
-    /// The call for one job; whether it was done, and the word that it answered.
+    /// Makes the single-job call. Returns whether the operation was applied, and the name of its outcome.
     async fn ask(&self, tracker: &JobTracker) -> Result<(bool, &'static str), Status> {
         let (id, reason, idempotency) = (self.id.clone(), self.reason.clone(), self.step.idempotency());
         macro_rules! on_job {
@@ -245,7 +248,7 @@ impl One {
                 }
                 on_job!(DeleteRequest, delete_request, acts::delete, "DELETE_OUTCOME_", Deleted)
             }
-            pb::JobAct::Unspecified => unreachable!("it was refused before"),
+            pb::JobAct::Unspecified => unreachable!("validation rejects a missing action"),
         })
     }
 }
@@ -258,23 +261,23 @@ fn word(name: &'static str, prefix: &str) -> &'static str {
     name.trim_start_matches(prefix)
 }
 
-/// An outcome that changed nothing, or not what was meant.
+/// Describes an outcome in which the operation had no effect, or not the intended one.
 fn in_words(outcome: &str) -> &'static str {
     match outcome {
         "ALREADY_DISMISSED" => "was already dismissed",
-        "ALREADY_FINISHED" => "had ended before",
-        "ALREADY_READY" => "was ready already",
+        "ALREADY_FINISHED" => "had already finished",
+        "ALREADY_READY" => "was already ready",
         "ALREADY_RETRIED" => "was already retried",
-        "ALREADY_RUNNING" => "executes already",
-        "ALREADY_SUSPENDED" => "was suspended before",
-        "CANCEL_REQUESTED" => "was cancelled before",
-        "ENDED" => "has ended: nothing of it was left",
-        "EXECUTING" => "executes: stop its run first",
-        "JOB_IS_LIVE" => "belongs to a live job; select the job itself to remove it",
+        "ALREADY_RUNNING" => "is already running",
+        "ALREADY_SUSPENDED" => "was already suspended",
+        "CANCEL_REQUESTED" => "was already cancelled",
+        "ENDED" => "has ended because it has no further runs",
+        "EXECUTING" => "is running; stop its run first",
+        "JOB_IS_LIVE" => "belongs to an active job; select the job itself to remove it",
         "NOT_DEAD" => "has not ended, or has no dead run; select other finished runs with `--queue finished`",
-        "NOT_EXECUTING" => "does not execute now",
-        "NOT_FOUND" => "is not known",
+        "NOT_EXECUTING" => "is not running",
+        "NOT_FOUND" => "does not exist or has expired",
         "NOT_SUSPENDED" => "was not suspended",
-        _ => "was not done",
+        _ => "was not applied",
     }
 }

@@ -1,4 +1,4 @@
-//! A TaskTracker's messages as the leader's words, and back.
+//! Converts a TaskTracker's session messages between their wire form and the leader's types.
 
 use std::collections::BTreeSet;
 
@@ -16,16 +16,17 @@ use crate::wire::pb::session_request::Message as Request;
 use crate::wire::pb::session_response::Message as Response;
 use crate::wire::{Reason, cut, duration, parse_result, pb, read_duration, read_timestamp};
 
-/// The longest biz log line in bytes; a longer one is cut.
+/// The maximum length of a job log line in bytes. A longer line is truncated.
 const LINE_BYTES_MAX: usize = 8 << 10;
 
 pub(super) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
     let mut wrong = Vec::new();
     let (group, identity) = (NodeGroup::new(hello.node_group), Identity::new(hello.identity));
-    // Two processes that draw no number would be one, share its executions and their fencing tokens.
+    // Without a start number, two processes would look like one and would share executions and fencing
+    // tokens.
     wrong.extend(undrawn(hello.start_number));
     if !(1..=CAPACITY_MAX).contains(&hello.capacity) {
-        wrong.push(FieldError::new("capacity", format!("is {}; 1 to {CAPACITY_MAX}", hello.capacity)));
+        wrong.push(FieldError::new("capacity", format!("is {}; must be between 1 and {CAPACITY_MAX}", hello.capacity)));
     }
     let kinds: Result<BTreeSet<Kind>, FieldError> = hello.kinds.into_iter().map(Kind::new).collect();
     match (group, identity, kinds) {
@@ -47,9 +48,10 @@ pub(super) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
     }
 }
 
-/// A start number that nobody drew.
+/// Returns a violation if the start number, the random id of a process incarnation, is missing.
 pub(super) fn undrawn(start_number: u64) -> Option<FieldError> {
-    let problem = "is 0; draw a number at random when the process starts, and keep it";
+    let problem = "is 0; generate a random non-zero number when the process starts, and use it until the \
+     process exits";
     (start_number == 0).then(|| FieldError::new("start_number", problem))
 }
 
@@ -57,10 +59,10 @@ fn ids(ids: Vec<u64>) -> BTreeSet<ExecutionId> {
     ids.into_iter().map(ExecutionId::from_u64).collect()
 }
 
-/// What a message says, or what is wrong with it; `None` for progress, of which the leader's loop need not know.
+/// Parses a message. Returns `None` for progress, which the leader's loop does not need.
 pub(super) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<FieldError>> {
     Ok(Some(match message {
-        Request::Hello(_) => return Err(vec![FieldError::new("hello", "came twice; one a stream")]),
+        Request::Hello(_) => return Err(vec![FieldError::new("hello", "was sent twice; send only one per stream")]),
         Request::Pull(pull) => FromTracker::Accepting(pull.free_slots > 0),
         Request::Completed(completed) => FromTracker::Completed {
             results: (0..).zip(completed.results).map(result).collect::<Result<_, _>>()?,
@@ -87,7 +89,7 @@ pub(super) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<
             FromTracker::Resize(slots)
         }
         Request::Resize(pb::Resize { slots }) => {
-            let problem = format!("is {slots}; 1 to {CAPACITY_MAX}");
+            let problem = format!("is {slots}; must be between 1 and {CAPACITY_MAX}");
             return Err(vec![FieldError::new("resize.slots", problem)]);
         }
         Request::Samples(told) => {
@@ -98,7 +100,7 @@ pub(super) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<
 }
 
 fn sample(told: pb::Sample) -> Result<Sample, Vec<FieldError>> {
-    let minute = told.minute.ok_or("is missing".to_owned()).and_then(read_timestamp);
+    let minute = told.minute.ok_or("is missing; give the minute that the sample covers".to_owned()).and_then(read_timestamp);
     let minute = minute.map_err(|problem| vec![FieldError::new("samples.minute", problem)])?;
     let span = |span: Option<prost_types::Duration>| {
         span.and_then(|span| read_duration(span).ok()).unwrap_or(Millis::ZERO)
@@ -124,7 +126,7 @@ fn sample(told: pb::Sample) -> Result<Sample, Vec<FieldError>> {
 }
 
 fn result((place, result): (usize, pb::ExecutionResult)) -> Result<ExecutionResult, Vec<FieldError>> {
-    // Only for the job log: a result without it counts all the same.
+    // The run id is used only for the job log, so a result without it is still valid.
     let run: Option<RunId> = result.run_id.parse().ok();
     let read = |at: Option<prost_types::Timestamp>| at.and_then(|at| read_timestamp(at).ok());
     let took = read(result.end_time).zip(read(result.start_time)).map(|(end, start)| end.since(start));
@@ -135,7 +137,7 @@ fn result((place, result): (usize, pb::ExecutionResult)) -> Result<ExecutionResu
     Ok(ExecutionResult { execution, run, outcome, resent, took })
 }
 
-/// The lines of one execution; they are numbered without gaps, since a lost one is sent again.
+/// Parses the lines of one execution. Their numbers have no gaps, because a lost line is resent.
 fn lines(of: pb::ExecutionLines) -> Option<Lines> {
     let first = of.lines.first()?.number;
     let line = |line: pb::BizLogLine| {
@@ -147,14 +149,14 @@ fn lines(of: pb::ExecutionLines) -> Option<Lines> {
     Some(Lines { execution: ExecutionId::from_u64(of.execution), first, lines })
 }
 
-/// What a session is told about how it is run.
+/// The parameters that the leader sends to a session.
 pub(super) struct Terms {
     pub(super) times: SessionTimes,
     pub(super) limits: Limits,
     pub(super) leader: String,
 }
 
-/// Mostly one message; a burst of large jobs is several.
+/// Converts a message to its wire form. The result is a single message, except for a push of large jobs.
 pub(super) fn to_tracker(message: ToTracker, terms: &Terms) -> Vec<pb::SessionResponse> {
     let message = match message {
         ToTracker::Push { term, pushes } => {
@@ -205,10 +207,11 @@ pub(super) fn to_tracker(message: ToTracker, terms: &Terms) -> Vec<pb::SessionRe
 
 fn refusal(refused: Refused) -> pb::Refused {
     let (reason, message) = match refused {
-        Refused::IdentityInUse => (Reason::IdentityInUse, "another live TaskTracker has this identity"),
-        Refused::Replaced => (Reason::StreamReplaced, "another stream of this TaskTracker took over"),
-        Refused::SessionEnded => (Reason::SessionUnknown, "the session has ended; say hello again"),
-        Refused::NotLeader => (Reason::NotLeader, "this JobTracker no longer leads"),
+        Refused::IdentityInUse => (Reason::IdentityInUse, "another running TaskTracker has this identity; give each TaskTracker its own identity"),
+        Refused::Replaced => (Reason::StreamReplaced, "another stream of this TaskTracker has taken over the session; continue with the \
+         newest stream"),
+        Refused::SessionEnded => (Reason::SessionUnknown, "the session has ended; send a new hello"),
+        Refused::NotLeader => (Reason::NotLeader, "this JobTracker is no longer the leader; reconnect"),
     };
     pb::Refused {
         reason: reason.as_str().to_owned(),

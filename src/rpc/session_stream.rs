@@ -1,7 +1,9 @@
-//! A session at the leader: what a TaskTracker says is read, checked and handed to the leader's loop, whose answers go back.
+//! A TaskTracker's session stream at the leader: validates incoming messages, passes them to the leader's
+//! loop, and sends back its responses.
 //!
-//! A heartbeat is answered only after a majority confirmed, after it came, that this leader leads: so a deposed or
-//! thawed leader cannot keep its TaskTrackers working.
+//! A heartbeat is acknowledged only after a majority has confirmed, later than its arrival, that this node is
+//! the leader. A deposed leader, or one that resumes after a pause, therefore cannot keep its TaskTrackers
+//! working.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -30,14 +32,14 @@ use crate::planted::{self, Bug};
 use crate::wire::pb::session_request::Message;
 use crate::wire::{cut, pb};
 
-/// What a TaskTracker says of itself for people is cut to this.
+/// The version and host name that a TaskTracker reports are truncated to this length.
 const ABOUT_BYTES_MAX: usize = 128;
-/// Heartbeats that may fail to come before a stream is taken for dead: nothing more is pushed to it.
+/// A stream that misses this many heartbeats is considered dead and receives no more pushes.
 pub(super) const HEARTBEATS_MISSED: u32 = 3;
 
 pub(super) type Responses = Pin<Box<dyn Stream<Item = Result<pb::SessionResponse, Status>> + Send>>;
 
-/// Begins a session. `messages` is what follows the hello.
+/// Opens a session. `messages` holds the messages that follow the hello.
 pub(super) fn open(
     tracker: &JobTracker,
     leader: LeaderHandle,
@@ -52,10 +54,10 @@ pub(super) fn open(
     let (outbox, inbox) = mpsc::channel(OUTBOX_MESSAGES_MAX);
     let number = tracker.next_stream();
     let who = (hello.node_group.clone(), identity.clone(), number);
-    // The leader's loop alone keeps the outbox open: when it lets go, the responses end.
+    // Only the leader's loop holds the outbox open, so the response stream ends when the loop drops it.
     let way_back = outbox.downgrade();
     let said_hello = leader.messages.send(ToLeader::Hello { hello, outbox, stream: number });
-    said_hello.map_err(|_| not_leader("this JobTracker no longer leads"))?;
+    said_hello.map_err(|_| not_leader("this JobTracker is no longer the leader; reconnect"))?;
     let ended = CancellationToken::new();
     let responses_live = ended.clone().drop_guard();
     let (heartbeats, beats) = watch::channel(0);
@@ -98,30 +100,30 @@ struct Listener {
     tracker: JobTracker,
     leader: LeaderHandle,
     outbox: WeakSender<ToTracker>,
-    /// The sequence of the last one.
+    /// The sequence number of the latest heartbeat.
     heartbeats: watch::Sender<u64>,
     stream: u64,
-    /// The number of the next line, for executions whose last lines found no room.
+    /// The next line number of each execution whose latest lines were dropped under backpressure.
     dropped: BTreeMap<ExecutionId, u64>,
     progress: Telling,
     scope: TrackerScope,
-    /// How long the TaskTracker may say nothing.
+    /// How long the stream may be idle.
     silence: Duration,
-    /// The responses have ended, and so does the session, whatever the TaskTracker still says.
+    /// Cancelled when the response stream ends, which ends the session even if the TaskTracker keeps sending.
     ended: CancellationToken,
     last_word: LastWord,
 }
 
 impl Listener {
-    /// Reads until the stream ends; what is wrong ends it, and the TaskTracker is told what that was.
+    /// Reads until the stream ends. An invalid message ends the stream with an error that describes it.
     async fn listen(mut self, messages: impl Stream<Item = Result<pb::SessionRequest, Status>> + Unpin) {
         let stream = self.stream;
         let ended = self.hear_all(messages).await;
-        // A term that is over has forgotten the stream already.
+        // The send fails only if the leader term has ended, which has already removed the stream.
         let _ = self.leader.messages.send(ToLeader::Detached { stream });
         if let Err(status) = ended {
-            tracing::warn!(stream, problem = status.message(), "a TaskTracker's message is wrong");
-            // It may be gone.
+            tracing::warn!(stream, problem = status.message(), "closing a TaskTracker's stream after an invalid message");
+            // The TaskTracker may already have disconnected.
             let _ = self.last_word.send(status);
         }
     }
@@ -137,7 +139,7 @@ impl Listener {
                 () = self.ended.cancelled() => return Ok(()),
                 () = self.tracker.stopping().cancelled() => return Ok(()),
                 () = tokio::time::sleep(self.silence) => {
-                    tracing::info!(stream = self.stream, silence = ?self.silence, "a TaskTracker says nothing");
+                    tracing::info!(stream = self.stream, silence = ?self.silence, "closing a TaskTracker's stream after missed heartbeats");
                     return Ok(());
                 }
             };
@@ -164,7 +166,8 @@ impl Listener {
         }
     }
 
-    /// False when the term is over. Waits for room: a TaskTracker is read no faster than its messages are applied.
+    /// Passes a message to the leader's loop, and returns false if the leader term has ended. Waits for
+    /// admission, so that a TaskTracker is read no faster than its messages are applied.
     async fn take(&mut self, mut what: FromTracker) -> bool {
         match what {
             FromTracker::BizLogs(lines) => return self.take_lines(lines),
@@ -193,28 +196,31 @@ impl Listener {
         self.leader.messages.send(ToLeader::From { stream: self.stream, what, pass }).is_ok()
     }
 
-    /// Lines that find no room are dropped: logs must not hold up results.
+    /// Passes log lines on, or drops them if the admission queue is full or the disk is low. Logs must not
+    /// delay results.
     fn take_lines(&mut self, lines: Vec<Lines>) -> bool {
         let what = FromTracker::BizLogs(lines);
         let (lane, weight) = weight_of(&what);
         let pass = self.leader.door.enter(lane, weight).ok().filter(|_| !self.tracker.lacks_disk_space());
         let FromTracker::BizLogs(lines) = &what else { return true };
         if let Some(pass) = pass {
-            // What was dropped before them shows as a gap.
+            // Lines that were dropped earlier appear as a gap in the numbers.
             self.dropped.retain(|execution, _| lines.iter().all(|of| of.execution != *execution));
             return self.leader.messages.send(ToLeader::From { stream: self.stream, what, pass }).is_ok();
         }
         let next = |of: &Lines| (of.execution, of.first + of.lines.len() as u64);
         self.dropped.extend(lines.iter().map(next));
         if let Some(outbox) = self.outbox.upgrade() {
-            // The TaskTracker need not keep them. If this is lost, it sends them again, and they may find room then.
+            // Acknowledge the dropped lines, so that the TaskTracker can discard them. If the acknowledgement
+            // is lost, it resends them, and they may be admitted then.
             let up_to = lines.iter().map(|of| (of.execution, next(of).1.saturating_sub(1))).collect();
             let _ = outbox.try_send(ToTracker::BizLogsAck(up_to));
         }
         true
     }
 
-    /// The next number without a line: the machine sees the gap and writes down how many were dropped.
+    /// Sends an empty batch with the next line number, so that the state machine sees the gap and records how
+    /// many lines were dropped.
     async fn tell_dropped(&mut self) -> bool {
         if self.dropped.is_empty() {
             return true;
@@ -225,7 +231,8 @@ impl Listener {
     }
 }
 
-/// One after the other: an answer to a heartbeat is one to all before it. Ends with the stream.
+/// Acknowledges heartbeats one at a time until the stream ends. An acknowledgement also covers all earlier
+/// heartbeats.
 async fn answer_heartbeats(
     tracker: JobTracker,
     outbox: WeakSender<ToTracker>,
@@ -236,7 +243,8 @@ async fn answer_heartbeats(
         if (planted::is(Bug::HeartbeatWithoutQuorum) || tracker.raft().read_index().await.is_ok())
             && let Some(outbox) = outbox.upgrade()
         {
-            // A stream that does not read misses its answers, and its TaskTracker stops working: so it should.
+            // A TaskTracker that does not read its stream misses acknowledgements and stops working, as
+            // intended.
             let _ = outbox.try_send(ToTracker::HeartbeatAck(sequence));
         }
     }

@@ -1,4 +1,5 @@
-//! `ClusterService.SaveSnapshot`: the asked node's own tables as a file. Never passed on: any node has them all.
+//! `ClusterService.SaveSnapshot`: streams this node's tables as a snapshot file. The call is never forwarded,
+//! because every node has all tables.
 
 use std::pin::Pin;
 
@@ -19,7 +20,7 @@ pub(super) async fn save(tracker: &JobTracker, request: &pb::SaveSnapshotRequest
     }
     let chunks = tracker.save_snapshot().await.map_err(|error| failed(&error))?;
     let noting = tracker.clone();
-    // Nobody waits for it: a snapshot may be wanted because no leader is.
+    // Do not wait for the audit record: the snapshot may be needed because there is no leader.
     let note = async move { noting.note(NoteOf::SnapshotSaved, noting.name(), "").await };
     tokio::spawn(in_the_same_name(note));
     let begun = Some((chunks, tracker.stopping().clone()));
@@ -27,7 +28,7 @@ pub(super) async fn save(tracker: &JobTracker, request: &pb::SaveSnapshotRequest
         let (mut chunks, stopping) = left?;
         let next = tokio::select! {
             next = chunks.recv() => next?.map_err(|error| failed(&error)),
-            // A stream that just ended would look like a whole file.
+            // End with an error, because a stream that ends normally looks like a complete file.
             () = stopping.cancelled() => Err(stops()),
         };
         let left = next.is_ok().then_some((chunks, stopping));
@@ -36,7 +37,7 @@ pub(super) async fn save(tracker: &JobTracker, request: &pb::SaveSnapshotRequest
 }
 
 fn stops() -> Status {
-    Fault::not_applied(Reason::NoJobTracker, "this JobTracker stops; save the snapshot from another one")
+    Fault::not_applied(Reason::NoJobTracker, "this JobTracker is stopping; save the snapshot from another one")
         .into()
 }
 

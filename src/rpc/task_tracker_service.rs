@@ -1,4 +1,5 @@
-//! `TaskTrackerService`: sessions and polls, at the leader; a follower passes them on, one hop.
+//! `TaskTrackerService`: sessions and long polls. The leader serves them, and a follower forwards them to the
+//! leader (one hop).
 
 use std::future::ready;
 
@@ -37,7 +38,7 @@ impl TaskTrackerService for Sessions {
         match place(&self.tracker).await? {
             Place::Here(leader) => self.attach(leader, request).await.map(Response::new),
             Place::At(_) if relay::is_relayed(&request) => {
-                Err(not_leader("relayed to a JobTracker that does not lead"))
+                Err(not_leader("the call was forwarded to a JobTracker that is not the leader; retry"))
             }
             Place::At(leader) => self.relay(&leader, request).await.map(Response::new),
         }

@@ -1,4 +1,5 @@
-//! The trace context of a call: W3C's headers, as gRPC's metadata or over HTTP. A job that brings one itself keeps that.
+//! Reads the W3C trace context of a call from its gRPC metadata or HTTP headers. A job's own trace context
+//! takes precedence.
 
 use tonic::metadata::MetadataMap;
 
@@ -7,10 +8,12 @@ use crate::wire::pb;
 
 const PARENT: &str = "traceparent";
 const STATE: &str = "tracestate";
-/// What W3C asks to pass on at least. Longer ones may be dropped, as here.
+/// The minimum size that W3C requires to be propagated. A longer `tracestate` may be dropped, and is dropped
+/// here.
 const STATE_BYTES_MAX: usize = 512;
 
-/// Of the submitter. What cannot be read is as if it was not there: W3C wants no call to fail for it.
+/// Returns the submitter's trace context. An invalid header is ignored, because W3C requires that it does not
+/// fail the call.
 pub(super) fn sent(call: &MetadataMap) -> Option<pb::TraceContext> {
     let text = |name| call.get(name).and_then(|value| value.to_str().ok());
     let traceparent = text(PARENT).filter(|parent| Parent::read(parent).is_some())?;

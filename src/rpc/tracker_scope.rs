@@ -1,7 +1,8 @@
 //! Keeps a TaskTracker with a scoped token away from other TaskTrackers and their jobs.
 //!
-//! A TaskTracker may only report on executions that its identity holds; the leader checks that for every token. This file covers
-//! what a scoped token could still reach: the identity of a TaskTracker for other kinds, and run ids and progress in its messages.
+//! A TaskTracker may only report on executions that its identity holds; the leader checks that for every
+//! token. This file closes the remaining gaps for scoped tokens: using the identity of a TaskTracker for
+//! other kinds, and foreign run ids or progress in messages.
 
 use tonic::Status;
 
@@ -20,8 +21,11 @@ pub(super) struct TrackerScope {
 }
 
 impl TrackerScope {
+    /// Creates the scope for a TaskTracker identity.
+    ///
     /// # Errors
-    /// If a TaskTracker that takes other kinds is online with this identity. The caller would get its executions.
+    /// If a TaskTracker that accepts kinds outside the scope is online with this identity. The caller would
+    /// receive its executions.
     pub(super) fn of(
         tracker: &JobTracker,
         group: &NodeGroup,
@@ -35,8 +39,8 @@ impl TrackerScope {
                 .is_some_and(|row| row.kinds.is_empty() || row.kinds.iter().any(|kind| !scope.has_kind(kind)))
             {
                 let text = format!(
-                    "TaskTracker {identity} is online and takes kinds that the token is not for; \
-                     use another identity, or wait until it is offline"
+                    "TaskTracker {identity} is online and accepts kinds outside the token's \
+                     scope; use another identity, or wait until it is offline"
                 );
                 return Err(access::denied(tracker, text));
             }

@@ -1,7 +1,8 @@
-//! Requests that no handler ever saw, since they could not be read: refused in this protocol's words.
+//! Converts the errors for requests that tonic could not decode or route into Raftsman's error model.
 //!
-//! tonic calls a message that is no protobuf, or no message at all, an internal error of the server's, and gives no reason
-//! with what it refuses by itself. Callers rely on both: an internal error is ours, and may have been applied.
+//! tonic reports invalid protobuf or a missing message as an internal server error, and its own rejections
+//! carry no reason. Callers rely on every error having a reason, and on an internal error meaning a server
+//! failure whose call may have been applied.
 
 use axum::body::Body;
 use tonic::codegen::http::Response;
@@ -9,7 +10,8 @@ use tonic::{Code, Status};
 
 use crate::wire::{Fault, Reason};
 
-/// A refusal that came from no handler, since theirs have details, with its reason; everything else as it is.
+/// Adds a reason to an error that tonic produced. Handlers' errors, which have details, and all other
+/// responses are unchanged.
 pub(super) async fn explained(response: Response<Body>) -> Response<Body> {
     let from_handler = response.headers().contains_key("grpc-status-details-bin");
     let status = response.headers().contains_key("grpc-status") && !from_handler;
@@ -20,16 +22,16 @@ pub(super) async fn explained(response: Response<Body>) -> Response<Body> {
     }
 }
 
-/// The refusal in our words, if tonic made it.
+/// Translates a status that tonic produced, or returns `None` if it needs no translation.
 pub(super) fn fault(status: &Status) -> Option<Fault> {
     let (reason, text) = match status.code() {
-        Code::Internal | Code::Unknown => (Reason::InvalidArgument, "the request cannot be read"),
-        Code::OutOfRange | Code::ResourceExhausted => (Reason::RequestTooLarge, "the request is too large"),
-        Code::Unimplemented => (Reason::Unsupported, "this version does not offer what was called"),
-        // Of the health service, or of no matter here.
+        Code::Internal | Code::Unknown => (Reason::InvalidArgument, "the request cannot be decoded; send a valid protobuf message"),
+        Code::OutOfRange | Code::ResourceExhausted => (Reason::RequestTooLarge, "the request is too large; send several smaller requests"),
+        Code::Unimplemented => (Reason::Unsupported, "this JobTracker does not support the call; check the method name or upgrade the JobTracker"),
+        // Other codes come from the health service or need no translation.
         _ => return None,
     };
-    let told = if status.message().is_empty() { String::new() } else { format!(": {}", status.message()) };
+    let told = if status.message().is_empty() { String::new() } else { format!(" ({})", status.message()) };
     Some(Fault::not_applied(reason, format!("{text}{told}")))
 }
 
@@ -39,7 +41,7 @@ mod tests {
 
     async fn told(status: Status) -> Status {
         let response = explained(status.into_http()).await;
-        Status::from_header_map(response.headers()).expect("a status stays one")
+        Status::from_header_map(response.headers()).expect("the response still carries a status")
     }
 
     #[tokio::test]

@@ -1,7 +1,8 @@
-//! `JobService.Update`: a field mask over what was submitted becomes a patch.
+//! `JobService.Update`: converts a field mask and new values into a patch.
 //!
-//! The job as it would be is checked as a whole, like a submit, its calendar too; the machine then writes only the fields
-//! that were named. A request that comes again gets its first answer, though the job may have ended since.
+//! The resulting job is validated as a whole, like a submitted job and including its cron schedule. The state
+//! machine then writes only the named fields. A retried request gets its original response, even if the job
+//! has ended since.
 
 use std::collections::BTreeSet;
 
@@ -68,7 +69,7 @@ pub(super) async fn update(
     let job = job_ref(id, task)?;
     let paths = paths(request.update_mask.take().unwrap_or_default().paths)?;
     let expected_revision = u32::try_from(request.expected_revision).map_err(|_| {
-        let problem = format!("is {}; no job has so many revisions", request.expected_revision);
+        let problem = format!("is {}, which is out of range; give the job's current revision", request.expected_revision);
         wrong(vec![FieldError::new("expected_revision", problem)])
     })?;
     let values = request.job.take().unwrap_or_default();
@@ -129,9 +130,11 @@ fn answered(
         UpdateAnswer::Wrong(problem) => return Err(wrong(vec![FieldError::new("job", problem.clone())])),
         UpdateAnswer::Refused => match violations {
             Some(violations) => return Err(wrong(violations)),
-            // Either the job came between the look and the log, or it was refused when the request first came.
+            // Either the job was created between the read and the commit, or the first attempt of this
+            // request was rejected.
             None if done.replayed => {
-                let problem = "it was refused when the request first came";
+                let problem = "the update was rejected in the first attempt of this request; send it again \
+                 as a new request";
                 return Err(wrong(vec![FieldError::new("job", problem)]));
             }
             None => return Err(mismatch(done)),
@@ -139,11 +142,11 @@ fn answered(
     })
 }
 
-const TYPE_ADVICE: &str = "a job changes its type by being submitted again with on_conflict REPLACE";
+const TYPE_ADVICE: &str = "to change a job's type, submit it again with on_conflict REPLACE";
 
 fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
     let unknown = |path: &String| {
-        let problem = format!("is no field that can be changed; those are {}", PATHS.join(", "));
+        let problem = format!("is not an updatable field; the updatable fields are {}", PATHS.join(", "));
         FieldError::new(format!("update_mask.{path:.64}"), problem)
     };
     let is_unknown =
@@ -155,13 +158,13 @@ fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
         return Err(wrong(wrong_paths));
     }
     if named.is_empty() {
-        let problem = format!("names no field; those that can be changed are {}", PATHS.join(", "));
+        let problem = format!("is empty; name at least one of {}", PATHS.join(", "));
         return Err(wrong(vec![FieldError::new("update_mask", problem)]));
     }
     Ok(named.into_iter().collect())
 }
 
-/// What the named fields become.
+/// Validates the updated job and returns the patch for the named fields.
 fn patch(
     current: &JobSpec,
     values: pb::Job,
@@ -189,12 +192,12 @@ fn patch(
     }
 }
 
-/// Puts one field of `values` into the job.
+/// Copies one field of `values` into the job.
 fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, is: JobType) -> Result<(), FieldError> {
     if FIXED_PATHS.contains(&path) {
         return check_unchanged(job, values, path);
     }
-    let missing = || FieldError::new(format!("job.{path}"), "is named in update_mask and not given");
+    let missing = || FieldError::new(format!("job.{path}"), "is named in update_mask but missing; set it or remove it from the mask");
     let wanted = match path.split('.').next().unwrap_or_default() {
         "trigger_time" | "trigger_delay" => Some(JobType::TriggerTime),
         "cron" => Some(JobType::Cron),
@@ -202,7 +205,7 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, is: JobType) -> Resu
         _ => None,
     };
     if let Some(wanted) = wanted.filter(|wanted| *wanted != is) {
-        let problem = format!("is of a {wanted} job, and the job is {is}; {TYPE_ADVICE}");
+        let problem = format!("applies to {wanted} jobs, but this is a {is} job; {TYPE_ADVICE}");
         return Err(FieldError::new(format!("update_mask.{path}"), problem));
     }
     match path {
@@ -234,11 +237,11 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, is: JobType) -> Resu
 }
 
 fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), FieldError> {
-    let about_the_submit = "is about the submit and cannot be changed later";
+    let about_the_submit = "applies only to the submit and cannot be changed later; remove it from the mask";
     let is_real_time = matches!(job.schedule, Some(pb::job::Schedule::RealTime(_)));
     let (is_unchanged, problem) = match path {
         "task_id" => {
-            (values.task_id == job.task_id, "is what the job is known by; submit another job".into())
+            (values.task_id == job.task_id, "identifies the job and cannot be changed; submit a new job instead".into())
         }
         "real_time" => (is_real_time, format!("would change the type of the job; {TYPE_ADVICE}")),
         "on_conflict" => (values.on_conflict == job.on_conflict, about_the_submit.into()),
@@ -247,7 +250,7 @@ fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), Fi
     if is_unchanged { Ok(()) } else { Err(FieldError::new(format!("update_mask.{path}"), problem)) }
 }
 
-/// `None` if the field's schedule was not given.
+/// Copies one schedule field. Returns `None` if `values` lacks that kind of schedule.
 fn overlay_schedule(job: &mut pb::Job, values: &pb::Job, path: &str) -> Option<()> {
     use pb::job::Schedule as S;
     let given = values.schedule.as_ref()?;
@@ -267,7 +270,7 @@ fn overlay_schedule(job: &mut pb::Job, values: &pb::Job, path: &str) -> Option<(
     Some(())
 }
 
-/// The named fields of a job that is right.
+/// Builds a patch from the named fields of a valid job.
 fn named_of(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
     let has = |path: &str| paths.contains(path);
     let part = |whole: &str, part: &str| has(whole) || paths.contains(&format!("{whole}.{part}"));
@@ -339,7 +342,7 @@ mod tests {
     }
 
     fn problems(values: pb::Job, named: &[&str]) -> String {
-        let wrong = patch(&cron(), values, &set(named), NOW).expect_err("is wrong");
+        let wrong = patch(&cron(), values, &set(named), NOW).expect_err("the update is invalid");
         wrong.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
     }
 
@@ -397,10 +400,10 @@ mod tests {
         ]
         .join("\n");
         expect_test::expect![[r#"
-            cron.expression: "0 0 0 31 2 ?" never fires after 2030-03-17T17:46:40.000Z; name a day that exists and a year that is not over
+            cron.expression: "0 0 0 31 2 ?" never fires after 2030-03-17T17:46:40.000Z; use a date that exists and is in the future
             kind: is empty; give 1 to 64 printable characters
-            job.cron: is named in update_mask and not given
-            update_mask.repeat.interval: is of a repeat job, and the job is cron; a job changes its type by being submitted again with on_conflict REPLACE
+            job.cron: is named in update_mask but missing; set it or remove it from the mask
+            update_mask.repeat.interval: applies to repeat jobs, but this is a cron job; to change a job's type, submit it again with on_conflict REPLACE
             submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear"#]].assert_eq(&told);
     }
 
@@ -408,17 +411,17 @@ mod tests {
     fn fields_that_cannot_change_are_rejected_if_they_differ() {
         let values = pb::Job { trace: Some(pb::TraceContext::default()), ..pb::Job::default() };
         expect_test::expect![[r#"
-            update_mask.task_id: is what the job is known by; submit another job
-            update_mask.trace: is about the submit and cannot be changed later"#]]
+            update_mask.task_id: identifies the job and cannot be changed; submit a new job instead
+            update_mask.trace: applies only to the submit and cannot be changed later; remove it from the mask"#]]
         .assert_eq(&problems(values, &["task_id", "trace"]));
     }
 
     #[test]
     fn unknown_paths_are_refused_by_name() {
         let told = ["nonsense", ""]
-            .map(|path| paths(vec![path.to_owned()]).expect_err("it cannot be changed").message().to_owned());
+            .map(|path| paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned());
         expect_test::expect![[r#"
-            update_mask.nonsense: is no field that can be changed; those are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group
-            update_mask.: is no field that can be changed; those are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group"#]].assert_eq(&told.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group"#]].assert_eq(&told.join("\n"));
     }
 }

@@ -1,4 +1,5 @@
-//! The feature level rises once every member knows the new one: when a cluster is made, and at the end of a rolling upgrade.
+//! Raises the cluster's feature level once every member supports the new one: at cluster creation, and at the
+//! end of a rolling upgrade.
 
 use std::time::Duration;
 
@@ -14,10 +15,10 @@ use crate::machine::level;
 use crate::raft::Greeting;
 use crate::wire::{Fault, Reason, pb};
 
-/// How long each member may take to say what it knows.
+/// How long each member may take to report its highest feature level.
 const ASK_WITHIN: Duration = Duration::from_secs(2);
 
-/// What an operator wants after an upgrade.
+/// Handles `cluster finish-upgrade`: raises the level as far as possible and records it in the audit log.
 pub(super) async fn finish(tracker: &JobTracker) -> Result<pb::FinishUpgradeResponse, Status> {
     let finished = raise(tracker, level::NEWEST).await?;
     if !finished.already {
@@ -27,7 +28,7 @@ pub(super) async fn finish(tracker: &JobTracker) -> Result<pb::FinishUpgradeResp
     Ok(finished)
 }
 
-/// Raises the level to the highest that all members know, and not above `most`.
+/// Raises the level to the highest that all members support, but not above `level_max`.
 pub(super) async fn raise(tracker: &JobTracker, most: u32) -> Result<pb::FinishUpgradeResponse, Status> {
     let is = tracker.look(|machine| machine.feature_level());
     if is >= most {
@@ -37,32 +38,33 @@ pub(super) async fn raise(tracker: &JobTracker, most: u32) -> Result<pb::FinishU
     let others = metrics.voters.iter().chain(&metrics.learners).filter(|member| member.id != metrics.id);
     let asked = others.map(async |member| match tracker.raft().peer_status(member, ASK_WITHIN).await {
         Ok(status) if status.feature_level_max > is => Ok(status.feature_level_max),
-        Ok(status) => Err(format!("{} runs {}, which knows no higher one", member.node.name, status.version)),
-        Err(_) => Err(format!("{} does not answer", member.node.name)),
+        Ok(status) => Err(format!("{} runs {}, which supports no higher level", member.node.name, status.version)),
+        Err(_) => Err(format!("{} is not reachable", member.node.name)),
     });
     let (known, behind): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().partition(Result::is_ok);
     if !behind.is_empty() {
         let behind: Vec<String> = behind.into_iter().filter_map(Result::err).collect();
         let text = format!(
-            "the feature level stays {is}: {}; upgrade it, or remove it from the cluster, then call again",
+            "the feature level stays {is}: {}; upgrade or remove these members, then retry",
             behind.join("; ")
         );
         return Err(Fault::not_applied(Reason::NodeBehind, text).into());
     }
     let to = known.into_iter().filter_map(Result::ok).fold(most, u32::min);
     command(tracker, Command::RaiseLevel(RaiseLevel { to })).await?;
-    tracing::info!(from = is, to, "the feature level was raised: an older release is refused from now on");
+    tracing::info!(from = is, to, "raised the feature level; older releases are rejected from now on");
     Ok(pb::FinishUpgradeResponse { feature_level: to, already: false })
 }
 
-/// A node that does not know the cluster's feature level cannot take part.
+/// Checks that a joining node supports the cluster's feature level.
 pub(super) fn check_newcomer(tracker: &JobTracker, greeting: &Greeting) -> Result<(), Status> {
     let is = tracker.look(|machine| machine.feature_level());
     if greeting.feature_level_max >= is {
         return Ok(());
     }
     let text = format!(
-        "{} runs {}, which knows feature level {} and not the cluster's {is}: start it with the newer release",
+        "{} runs {}, which supports feature level {} but not the cluster's level {is}; start \
+         it with the newer release",
         greeting.member, greeting.version, greeting.feature_level_max
     );
     Err(Fault::not_applied(Reason::NodeBehind, text).into())

@@ -1,4 +1,4 @@
-//! What the tables say, as messages.
+//! Converts jobs, runs and job log lines from the state machine's rows to their wire form.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ pub(super) fn job_state(state: JobState) -> pb::JobState {
     }
 }
 
-/// The domain's state for a filter; `None` for those that this release does not have.
+/// Converts a state filter to the domain's state. Returns `None` for a state that this release does not have.
 pub(super) fn wanted_state(state: pb::JobState) -> Option<JobState> {
     let any = Timestamp::ZERO;
     match state {
@@ -215,7 +215,7 @@ pub(super) fn job(reasons: &Reasons<'_>, view: &JobView) -> Result<pb::StoredJob
     })
 }
 
-/// How many instants came to which fate.
+/// Converts the number of occurrences in each final state to its wire form.
 pub(super) fn counts(fates: &BTreeMap<&'static str, u64>) -> pb::RunCounts {
     let of = |name| fates.get(name).copied().unwrap_or(0);
     pb::RunCounts {
@@ -227,7 +227,7 @@ pub(super) fn counts(fates: &BTreeMap<&'static str, u64>) -> pb::RunCounts {
     }
 }
 
-/// When something of the job falls due next.
+/// Returns the time at which the job is next due.
 pub(super) fn next_time(view: &JobView) -> Option<Timestamp> {
     let waits = match &view.run {
         Some(RunView { state: RunState::Live(live), .. }) => match live.state {
@@ -239,7 +239,7 @@ pub(super) fn next_time(view: &JobView) -> Option<Timestamp> {
     waits.or_else(|| view.periodic.as_ref()?.next_instant())
 }
 
-/// A line of the job log, if this release shows it.
+/// Converts a job log line to its wire form.
 pub(super) fn log_entry(line: &LogView) -> pb::JobLogEntry {
     let (kind, level, text) = match &line.what {
         LogWhat::Received => (pb::JobLogType::Receive, pb::LogLevel::Info, String::new()),
@@ -298,7 +298,7 @@ fn act_type(act: JobAct) -> pb::JobLogType {
     }
 }
 
-/// What was done, by whom and why.
+/// Describes an operation: its effect, the client session that requested it, and the reason.
 fn act_text(act: JobAct, why: &Why) -> String {
     let done = match act {
         JobAct::Updated(revision) => format!("revision {revision}"),
@@ -336,11 +336,11 @@ fn fate_line(fate: Fate, error: &str) -> (pb::JobLogType, pb::LogLevel, String) 
 
 fn skip_text(reason: SkipReason) -> &'static str {
     match reason {
-        SkipReason::PreviousStillLive => "the previous cycle was still live",
-        SkipReason::Misfired => "due too long ago",
+        SkipReason::PreviousStillLive => "the previous run was still active",
+        SkipReason::Misfired => "the scheduled time was missed (misfire)",
         SkipReason::DeadlinePassed => "could not start before the start deadline",
-        SkipReason::Superseded => "a newer revision of the job came",
-        SkipReason::TooManyLive => "too many runs of the job were live",
+        SkipReason::Superseded => "a newer revision of the job replaced it",
+        SkipReason::TooManyLive => "the job had too many active runs",
         SkipReason::Suspended => "the job was suspended",
     }
 }
@@ -362,7 +362,7 @@ mod tests {
     use crate::machine::limits::FIELDS;
     use crate::wire::Reason;
 
-    /// What the console says to readers of Chinese where the API speaks English.
+    /// The console's Chinese translations of the English texts that the API returns.
     const CHINESE: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/console/words/zh-said.js"));
 
     #[test]
@@ -377,7 +377,7 @@ mod tests {
         assert!(missing.is_empty(), "{missing:?}");
     }
 
-    /// The console looks them up by what they say in English.
+    /// The console looks these translations up by their English text.
     #[test]
     fn what_the_job_log_says_by_itself_is_known_in_chinese() {
         let reclaims = [

@@ -1,4 +1,4 @@
-//! Why a job waits: for programs, and in a sentence for people.
+//! Explains why a job is waiting, both as structured data and as a human-readable sentence.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use crate::machine::row::{Hold, LiveRun, LiveState};
 use crate::machine::{BaseError, Busy, JobView, Rows, RunState, RunView};
 use crate::wire::{pb, timestamp};
 
-/// One reason, told to both.
+/// One reason for waiting, in both forms.
 #[derive(Clone, Debug)]
 pub(super) struct Waits {
     pub(super) told: pb::Waiting,
@@ -31,7 +31,8 @@ impl Waits {
     }
 }
 
-/// Tells why jobs wait. Many rows of a page wait for the same reason, so each is made once.
+/// Computes why jobs wait. Many rows of a page share a reason, so the reason for ready runs is cached by node
+/// group and kind.
 pub(super) struct Reasons<'a> {
     rows: &'a Rows<'a>,
     busy: &'a Busy,
@@ -39,12 +40,12 @@ pub(super) struct Reasons<'a> {
 }
 
 impl<'a> Reasons<'a> {
-    /// With what the indexes counted when these rows were taken.
+    /// `busy` must hold the index counts from the moment at which `rows` was taken.
     pub(super) fn new(rows: &'a Rows<'a>, busy: &'a Busy) -> Reasons<'a> {
         Reasons { rows, busy, ready: RefCell::default() }
     }
 
-    /// What stands between the job and its next execution; none if it executes or has ended.
+    /// Returns the reason that blocks the job's next execution, or `None` if the job is running or has ended.
     pub(super) fn of(&self, view: &JobView) -> Result<Option<Waits>, BaseError> {
         let live = match &view.run {
             Some(RunView { state: RunState::Live(live), .. }) => Some(live),
@@ -88,19 +89,19 @@ impl<'a> Reasons<'a> {
 
 fn suspended(view: &JobView, live: Option<&LiveState>, since: Timestamp) -> Waits {
     let then = match live {
-        Some(LiveState::Executing { .. }) => "what executes runs out",
-        Some(LiveState::Ready { .. } | LiveState::Waiting { .. }) => "only what was asked for by hand runs",
-        Some(LiveState::Suspended { .. }) | None => "nothing of it runs",
+        Some(LiveState::Executing { .. }) => "running executions continue, but no scheduled run starts",
+        Some(LiveState::Ready { .. } | LiveState::Waiting { .. }) => "only manually started runs execute",
+        Some(LiveState::Suspended { .. }) | None => "no run starts",
     };
-    let sentence = format!("it is suspended since {since}: {then} until `raftsman job resume {}`", view.id);
+    let sentence = format!("it has been suspended since {since}: {then} until `raftsman job resume {}`", view.id);
     Waits::new(pb::WaitReason::Suspended, sentence).since(since)
 }
 
-/// Of a job that nothing is live of.
+/// Returns the reason for a recurring job that has no active run.
 fn between_runs(view: &JobView) -> Option<Waits> {
     Some(match view.periodic.as_ref()?.next_instant() {
-        Some(at) => Waits::new(pb::WaitReason::NextInstant, format!("its next instant is {at}")).until(at),
-        None => Waits::new(pb::WaitReason::Planning, "its next instants are being planned".to_owned()),
+        Some(at) => Waits::new(pb::WaitReason::NextInstant, format!("its next scheduled time is {at}")).until(at),
+        None => Waits::new(pb::WaitReason::Planning, "its next scheduled times are being planned".to_owned()),
     })
 }
 
@@ -111,7 +112,7 @@ fn why_ready(rows: &Rows<'_>, busy: &Busy, live: &LiveRun) -> Result<Waits, Base
     if let Some(Hold { since, by, reason }) = rows.paused(group)? {
         let who = if by.is_empty() { String::new() } else { format!(" by {by}") };
         let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
-        let sentence = format!("node group {group} is paused since {since}{who}{why}");
+        let sentence = format!("node group {group} has been paused since {since}{who}{why}");
         let mut paused = Waits::new(pb::WaitReason::GroupPaused, sentence).since(since);
         (paused.told.by, paused.told.comment) = (by.to_string(), reason.to_string());
         return Ok(paused);
@@ -123,11 +124,11 @@ fn why_ready(rows: &Rows<'_>, busy: &Busy, live: &LiveRun) -> Result<Waits, Base
     let able: Vec<_> =
         online.iter().filter(|t| t.row.kinds.is_empty() || t.row.kinds.contains(&live.kind)).collect();
     if able.is_empty() {
-        let sentence = format!("no TaskTracker of node group {group} takes kind {}", live.kind);
+        let sentence = format!("no TaskTracker of node group {group} accepts kind {}", live.kind);
         return Ok(Waits::new(pb::WaitReason::KindNotTaken, sentence));
     }
     if able.iter().all(|t| t.row.drained.is_some()) {
-        let sentence = format!("every TaskTracker of node group {group} that could take it is drained");
+        let sentence = format!("every TaskTracker of node group {group} that could run it is drained");
         return Ok(Waits::new(pb::WaitReason::Drained, sentence));
     }
     let (slots, used) =

@@ -1,4 +1,5 @@
-//! Where a call is answered that only the leader can answer: here, or there over one connection that all such calls share.
+//! Routes leader-only calls: serves them on this node, or forwards them over one shared connection to the
+//! leader.
 
 use parking_lot::Mutex;
 use tonic::transport::Channel;
@@ -10,7 +11,7 @@ use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
 use crate::raft::Leader;
 
-/// Who answers a call.
+/// Where a call is served.
 pub(super) enum Answering {
     Here(LeaderHandle),
     Elsewhere(Channel),
@@ -18,7 +19,8 @@ pub(super) enum Answering {
 
 pub(super) struct Way {
     tracker: JobTracker,
-    /// To a leader elsewhere, by its address. Calls share it: most of who polls has another one under way each second.
+    /// The cached connection to a remote leader, with its address. Calls share it, because most pollers make
+    /// a call every second.
     known: Mutex<Option<(String, Channel)>>,
 }
 
@@ -31,7 +33,7 @@ impl Way {
         let leader = match place(&self.tracker).await? {
             Place::Here(leader) => return Ok(Answering::Here(leader)),
             Place::At(_) if relay::is_relayed(request) => {
-                return Err(not_leader("relayed to a JobTracker that does not lead"));
+                return Err(not_leader("the call was forwarded to a JobTracker that is not the leader; retry"));
             }
             Place::At(leader) => leader,
         };
@@ -48,6 +50,6 @@ impl Way {
 
 pub(super) async fn connect(tracker: &JobTracker, leader: &Leader) -> Result<Channel, Status> {
     let unreachable =
-        |error: tonic::transport::Error| not_leader(&format!("the leader is not reachable: {error}"));
+        |error: tonic::transport::Error| not_leader(&format!("the leader is not reachable ({error}); retry"));
     relay::connect(tracker, &leader.node.client_addr).await.map_err(unreachable)
 }

@@ -1,6 +1,7 @@
-//! What a JobClient that asks has been told and has not answered. Pure: what the leader tells comes in, answers go out.
+//! The unacknowledged feedback of one long-polling JobClient. Pure: the leader's deliveries go in and poll
+//! responses come out.
 //!
-//! An answer may be lost on its way, so nothing counts as taken until a later call names it.
+//! A response may be lost, so feedback counts as received only when a later poll names it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,10 +13,10 @@ use crate::machine::row::FeedbackRow;
 use crate::rpc::feedback::feedback;
 use crate::wire::pb;
 
-/// The most bytes of one answer. One feedback always fits.
+/// The maximum size of one response. A response always holds at least one record, whatever its size.
 const ANSWER_BYTES_MAX: usize = 2 << 20;
 
-/// What a JobClient says that it has, and how much it takes.
+/// The feedback that a JobClient reports as in progress, and how many records it accepts at once.
 #[derive(Debug)]
 pub(super) struct Has<'a> {
     pub(super) handling: &'a BTreeSet<RunId>,
@@ -32,9 +33,9 @@ impl Has<'_> {
 pub(super) struct Book {
     over: bool,
     told: BTreeMap<RunId, Arc<FeedbackRow>>,
-    /// Calls under way.
+    /// The number of polls in flight.
     asking: usize,
-    /// Calls that ever came.
+    /// The total number of polls received.
     calls: u64,
 }
 
@@ -43,7 +44,7 @@ impl Book {
         self.over
     }
 
-    /// The leader tells nothing more, and tells others what was not answered.
+    /// Ends the delivery. The leader sends the unacknowledged feedback to other JobClients.
     pub(super) fn end(&mut self) {
         self.over = true;
         self.told.clear();
@@ -70,7 +71,8 @@ impl Book {
         self.told.extend(feedback);
     }
 
-    /// Its handlers have ended, one way or the other. What failed is told again when its time has come, maybe to somebody else.
+    /// Removes feedback whose handlers have succeeded or failed. The leader redelivers failed feedback after
+    /// a delay, possibly to another JobClient.
     pub(super) fn answered(&mut self, runs: impl IntoIterator<Item = RunId>) {
         runs.into_iter().for_each(|run| drop(self.told.remove(&run)));
     }
@@ -79,7 +81,8 @@ impl Book {
         has.room() > 0 && self.untaken(has).next().is_some()
     }
 
-    /// What it does not have yet, as much as it takes. What does not wait any more in the tables was heard elsewhere, or given up.
+    /// Returns the feedback that the JobClient does not have yet, up to its window. First drops records that
+    /// are no longer pending in the tables, because they were acknowledged elsewhere or given up.
     pub(super) fn answer(
         &mut self,
         has: &Has<'_>,

@@ -1,4 +1,4 @@
-//! What listens for a JobClient that asks, and every call that waits for what it hears.
+//! Listens to the leader on behalf of one long-polling JobClient, and serves that JobClient's polls.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -25,13 +25,14 @@ pub(super) struct Link {
     stream: u64,
     listening: Listening,
     book: watch::Sender<Book>,
-    /// How long a call waits for feedback.
+    /// How long a poll waits for feedback.
     hold: Duration,
     gone: CancellationToken,
 }
 
 impl Link {
-    /// Begins to listen. [`Link::hear`] is to be run with what is told.
+    /// Registers a listener with the leader. The caller must run [`FeedbackBridge::receive`] with the
+    /// returned receiver.
     pub(super) fn open(
         tracker: &JobTracker,
         leader: LeaderHandle,
@@ -40,7 +41,7 @@ impl Link {
         let (outbox, told) = mpsc::channel(OUTBOX_MESSAGES_MAX);
         let stream = tracker.next_stream();
         let listens = ToLeader::Listen { listening: listening.clone(), outbox, stream };
-        leader.messages.send(listens).map_err(|_| not_leader("this JobTracker no longer leads"))?;
+        leader.messages.send(listens).map_err(|_| not_leader("this JobTracker is no longer the leader; retry"))?;
         let link = Link {
             tracker: tracker.clone(),
             leader,
@@ -53,7 +54,7 @@ impl Link {
         Ok((Arc::new(link), told))
     }
 
-    /// Writes down all that is told, until the term ends, or nobody asks any more.
+    /// Buffers the leader's deliveries until the leader term ends or the JobClient stops polling.
     pub(super) async fn hear(&self, mut told: mpsc::Receiver<ToClient>) {
         let mut silence = pin!(self.silence());
         loop {
@@ -67,7 +68,7 @@ impl Link {
                 () = self.gone.cancelled() => break,
             }
         }
-        // A term that is over has forgotten the stream already.
+        // The send fails only if the leader term has ended, which has already removed the stream.
         let _ = self.leader.messages.send(ToLeader::Unlisten { stream: self.stream });
         self.note(Book::end);
     }
@@ -80,12 +81,13 @@ impl Link {
         self.listening.window >= listening.window && self.listening.scope == listening.scope
     }
 
-    /// What was not answered goes to others.
+    /// Stops listening. The unacknowledged feedback goes to other JobClients.
     pub(super) fn leave(&self) {
         self.gone.cancel();
     }
 
-    /// Answers when there is feedback, or after a while without. `None` if this ended before.
+    /// Serves one poll. Returns when feedback is available or the wait times out, or `None` if this listener
+    /// ended first.
     pub(super) async fn ask(&self, hearer: &Hearer) -> Result<Option<Vec<pb::Feedback>>, Status> {
         let _call = Call::begin(self);
         within(self.settle(hearer)).await?;
@@ -97,7 +99,7 @@ impl Link {
         match tokio::time::timeout(self.hold, self.until(|book| book.has_news(&has))).await {
             Ok(Over::No) => {}
             Ok(Over::Yes) => return Ok(None),
-            // Nothing new is an answer as well, if it comes from who leads.
+            // An empty response is valid only if this node is still the leader.
             Err(_) => self.confirm().await?,
         }
         Ok(Some(self.tracker.look(|machine| {
@@ -112,7 +114,7 @@ impl Link {
         })))
     }
 
-    /// Has the log say what became of the handlers. Doing it twice does no more.
+    /// Commits the acknowledgements and failures that the poll reports. This is idempotent.
     async fn settle(&self, hearer: &Hearer) -> Result<(), Status> {
         let heard = (!hearer.heard.is_empty()).then(|| FromClient::Heard(hearer.heard.clone()));
         let failed = (!hearer.failed.is_empty()).then(|| FromClient::Failed(hearer.failed.clone()));
@@ -123,30 +125,32 @@ impl Link {
             let pass = self.leader.door.wait(Lane::Drain, weight(&what)).await;
             let (done, committed) = oneshot::channel();
             let answer = ToLeader::FromClient { stream: self.stream, what, pass, done: Some(done) };
-            // A term that is over drops it, and with it the way back.
+            // If the leader term has ended, the message and its `done` sender are dropped, which is detected
+            // below.
             let _ = self.leader.messages.send(answer);
             under_way.push(committed);
         }
         for committed in under_way {
             committed.await.map_err(|_| {
-                let text = "the leader changed before the answers to feedback were committed; repeat them";
+                let text = "the leader changed before the feedback acknowledgements were committed; send \
+                 them again";
                 Status::from(Fault::unknown(Reason::OutcomeUnknown, text))
             })?;
         }
         Ok(())
     }
 
-    /// Whether a majority still takes this node for the leader.
+    /// Checks that a majority still accepts this node as the leader.
     async fn confirm(&self) -> Result<(), Status> {
         let confirmed =
             tokio::time::timeout(HEARTBEATS_MISSED * self.hold, self.tracker.raft().read_index()).await;
         match confirmed {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) | Err(_) => Err(not_leader("no majority confirms that this JobTracker leads")),
+            Ok(Err(_)) | Err(_) => Err(not_leader("this JobTracker could not confirm its leadership with a majority; retry")),
         }
     }
 
-    /// Ends when nobody has asked for a while.
+    /// Completes when the JobClient has not polled for several heartbeat intervals.
     async fn silence(&self) {
         while self.until(|book| !book.is_asked()).await == Over::No {
             let calls = self.book.borrow().calls();
@@ -157,7 +161,7 @@ impl Link {
         }
     }
 
-    /// Waits until the book shows it, or is over.
+    /// Waits until the state satisfies the condition or the delivery has ended.
     async fn until(&self, shows: impl Fn(&Book) -> bool) -> Over {
         let mut book = self.book.subscribe();
         let seen = book.wait_for(|book| book.is_over() || shows(book)).await;
@@ -167,18 +171,18 @@ impl Link {
     fn note<T>(&self, change: impl FnOnce(&mut Book) -> T) -> T {
         let mut noted = None;
         self.book.send_modify(|book| noted = Some(change(book)));
-        noted.expect("the change was made")
+        noted.expect("send_modify runs the closure")
     }
 }
 
-/// Whether the leader tells nothing more.
+/// Whether the leader has stopped delivering to this listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Over {
     Yes,
     No,
 }
 
-/// A call that is not answered yet.
+/// Counts a poll as in flight until it is dropped.
 struct Call<'a>(&'a Link);
 
 impl Call<'_> {

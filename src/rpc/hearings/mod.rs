@@ -1,7 +1,8 @@
-//! JobClients that ask for feedback, at the leader: each listens like any other, and a [`Link`] hears for it.
+//! Feedback long polling at the leader. A [`FeedbackBridge`] registers each polling JobClient as an ordinary
+//! listener.
 //!
-//! Whoever asks names all that it has each time, so nothing here has to outlive the leader: the next one finds in the tables what
-//! was not heard.
+//! Every poll lists all feedback that the JobClient holds, so no state here has to survive a leader change.
+//! The next leader finds the unacknowledged feedback in the tables.
 
 mod book;
 mod link;
@@ -22,12 +23,14 @@ use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
 use crate::wire::{Fault, Reason, pb};
 
-/// JobClients that may ask at a time: as many as may be connected, since most ask without a pause.
+/// The maximum number of polling JobClients. It matches the number that may be connected, because most poll
+/// continuously.
 const HEARERS_MAX: usize = 20_000;
-/// Listeners that one call may begin. More than one is needed only when the last one ended under it.
+/// The maximum number of listeners that one poll may open. It needs another only if the previous one ended
+/// during the poll.
 const LINKS_A_CALL: usize = 3;
 
-/// One start of a JobClient's process.
+/// Identifies one incarnation of a JobClient process.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Who {
     node_group: NodeGroup,
@@ -55,10 +58,10 @@ impl Hearings {
                 return Ok(pb::HearResponse { feedback });
             }
         }
-        Err(not_leader("this JobClient was forgotten while it asked; ask again"))
+        Err(not_leader("this JobClient's listener ended during the poll; poll again"))
     }
 
-    /// What hears for it; a new one if need be.
+    /// Returns the JobClient's bridge, or opens a new one if it has none that can serve this poll.
     fn link(&self, leader: &LeaderHandle, hearer: &Hearer) -> Result<Arc<Link>, Status> {
         let listening = &hearer.listening;
         let who = Who {
@@ -72,7 +75,8 @@ impl Hearings {
             return Ok(Arc::clone(link));
         }
         if links.len() >= HEARERS_MAX && !links.contains_key(&who) {
-            let text = format!("{HEARERS_MAX} JobClients ask for feedback already");
+            let text = format!("the leader has reached its limit of {HEARERS_MAX} JobClients that poll for \
+             feedback; retry later or run fewer JobClients");
             return Err(Fault::not_applied(Reason::Busy, text).into());
         }
         let (link, told) = Link::open(&self.tracker, leader.clone(), listening.clone())?;

@@ -1,4 +1,4 @@
-//! What a JobClient that asks is answered.
+//! Tests which feedback a long-polling JobClient receives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ fn told(numbers: std::ops::Range<u64>) -> Book {
     book
 }
 
-/// The runs of the answer to a JobClient with this window that has these.
+/// Returns the run numbers in the response to a poll with the given window and runs in progress.
 fn answer(book: &mut Book, window: u32, handling: &[u64]) -> Vec<u64> {
     let handling: BTreeSet<RunId> = handling.iter().copied().map(run).collect();
     let has = Has { handling: &handling, window };
@@ -50,18 +50,18 @@ fn answer(book: &mut Book, window: u32, handling: &[u64]) -> Vec<u64> {
 }
 
 fn numbers(told: &[pb::Feedback]) -> Vec<u64> {
-    told.iter().map(|one| one.run_id.parse::<RunId>().expect("it is one").number).collect()
+    told.iter().map(|one| one.run_id.parse::<RunId>().expect("the run id is valid").number).collect()
 }
 
 #[test]
 fn what_was_told_comes_in_each_answer_until_a_call_names_it() {
     let mut book = told(0..3);
     assert_eq!(answer(&mut book, 9, &[]), [0, 1, 2]);
-    assert_eq!(answer(&mut book, 9, &[]), [0, 1, 2], "the answer was lost");
+    assert_eq!(answer(&mut book, 9, &[]), [0, 1, 2], "a lost response is repeated");
     assert_eq!(answer(&mut book, 9, &[0, 2]), [1]);
     book.answered([run(1)]);
     assert_eq!(answer(&mut book, 9, &[0, 2]), [0; 0]);
-    assert_eq!(answer(&mut book, 9, &[2]), [0], "it names one no more that it has not answered");
+    assert_eq!(answer(&mut book, 9, &[2]), [0], "feedback that is neither in progress nor acknowledged is sent again");
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn nobody_gets_more_than_his_window_whatever_is_told_for_him() {
     assert_eq!(answer(&mut book, 2, &[]), [0, 1]);
     assert_eq!(answer(&mut book, 2, &[1]), [0]);
     assert_eq!(answer(&mut book, 2, &[0, 1]), [0; 0]);
-    assert_eq!(answer(&mut book, 2, &[0, 1, 2]), [0; 0], "it has more than it may, from a leader before");
+    assert_eq!(answer(&mut book, 2, &[0, 1, 2]), [0; 0], "a previous leader may have sent more than the window");
 }
 
 #[test]
@@ -89,5 +89,5 @@ fn what_waits_no_more_is_told_no_more() {
     assert_eq!(numbers(&book.answer(&has, |told, _| told != run(1))), [0, 2]);
     assert_eq!(answer(&mut book, 9, &[]), [0, 2]);
     book.end();
-    assert!(book.is_over() && !book.has_news(&has), "the leader tells it to others");
+    assert!(book.is_over() && !book.has_news(&has), "the leader sends the feedback to other JobClients");
 }

@@ -1,7 +1,7 @@
-//! How a TaskTracker that polls stands: what it named last, and what it is still to be told. Pure: polls and what its session says
-//! come in, answers go out.
+//! The state of one long-polling TaskTracker: the contents of its last poll and the messages that it has yet
+//! to receive. Pure: polls and session messages go in, and responses come out.
 //!
-//! An answer may be lost on its way, so nothing counts as told until a later poll shows it.
+//! A response may be lost, so nothing counts as delivered until a later poll confirms it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,19 +15,21 @@ use crate::wire::pb::session_request::Message as ToSession;
 use crate::wire::pb::session_response::Message as FromSession;
 use crate::wire::{Fault, Reason};
 
-/// The most bytes of the jobs of one answer, as of one `Push`. One job always fits.
+/// The maximum size of the jobs in one response, as in one `Push`. One job is always sent, whatever its size.
 const JOBS_BYTES_MAX: usize = 2 << 20;
-/// Results, or executions with lines, of one call: as many as a TaskTracker can have at a time.
+/// The maximum number of results, or of executions with log lines, in one call. It equals a TaskTracker's
+/// highest concurrency.
 pub(super) const EXECUTIONS_A_CALL: usize = CAPACITY_MAX as usize;
-/// Acknowledgements that are remembered: a repeated call has its answer at once, and several calls may wait at a time.
+/// The number of cached acknowledgements. The cache serves retried calls at once, and several calls may be
+/// waiting at a time.
 const ACKS_KEPT: usize = 4 * EXECUTIONS_A_CALL;
 
-/// Why a session can be told and asked nothing more.
+/// The reason why a session can no longer be used.
 #[derive(Clone, Debug)]
 pub(super) enum Over {
-    /// It, or the term, has ended: the next poll begins another one.
+    /// The session or the leader term has ended. The next poll starts a new session.
     Ended,
-    /// Another stream of the same process start carries it.
+    /// Another stream of the same process incarnation has taken over the session.
     Replaced,
     Refused(Box<Fault>),
 }
@@ -37,7 +39,8 @@ impl From<Over> for Status {
         match over {
             Over::Ended => not_leader("the TaskTracker's session ended; poll again"),
             Over::Replaced => {
-                let text = "another stream of this TaskTracker carries its session";
+                let text = "another stream of this TaskTracker has taken over its session; use only one \
+                 stream or poll loop";
                 Fault::not_applied(Reason::StreamReplaced, text).into()
             }
             Over::Refused(fault) => (*fault).into(),
@@ -45,7 +48,7 @@ impl From<Over> for Status {
     }
 }
 
-/// An order to stop, and whether an answer had it.
+/// An order to stop an execution, and whether a response has included it.
 #[derive(Debug)]
 struct Stop {
     order: pb::Terminate,
@@ -58,22 +61,22 @@ pub(super) struct Book {
     over: Option<Over>,
     /// The number of the newest poll.
     newest: u64,
-    /// Counts the polls that were the newest when they came: the sequence of their heartbeats.
+    /// Counts the polls that were the newest on arrival. It is the sequence number of their heartbeats.
     turn: u64,
-    /// Heartbeats up to this one are answered.
+    /// The highest acknowledged heartbeat sequence number.
     confirmed: u64,
     capacity: u32,
     draining: bool,
-    /// What was pushed and no poll has named yet.
+    /// Pushed jobs that no poll has named yet.
     jobs: BTreeMap<u64, pb::JobPush>,
     stops: BTreeMap<u64, Stop>,
-    /// What the session misses, until the next poll tells.
+    /// Executions whose status the session has requested. The next poll resolves them.
     asked: Vec<u64>,
     drain: Option<pb::Drain>,
     drain_told: bool,
     slots: Option<u32>,
     completed: Acks<pb::CompletedAnswer>,
-    /// The last line that is committed or dropped, by execution.
+    /// The number of the last committed or dropped log line of each execution.
     lines: Acks<u64>,
 }
 
@@ -107,7 +110,7 @@ impl<T> Acks<T> {
 }
 
 impl Book {
-    /// Of a session that begins with the hello of this poll.
+    /// Creates the state for a session that this poll opens.
     pub(super) fn new(poll: &pb::PollRequest) -> Book {
         let (newest, capacity, draining) = (poll.poll_number, poll.capacity, poll.draining);
         Book { newest, capacity, draining, ..Book::default() }
@@ -117,7 +120,7 @@ impl Book {
         self.over.as_ref()
     }
 
-    /// Before that the session hears nothing but its hello.
+    /// Whether the welcome has arrived. Until then, nothing but the hello may be sent to the session.
     pub(super) fn is_attached(&self) -> bool {
         !self.welcome.session_id.is_empty()
     }
@@ -130,7 +133,8 @@ impl Book {
         self.draining
     }
 
-    /// A poll came. What its session is told of it, and the poll's turn; one that was overtaken has the turn 0 and tells nothing.
+    /// Records a poll, and returns its sequence number and the messages for the session. A poll that arrives
+    /// after a newer one gets the number 0 and no messages.
     pub(super) fn poll(&mut self, poll: &pb::PollRequest) -> (u64, Vec<ToSession>) {
         if poll.poll_number < self.newest {
             return (0, Vec::new());
@@ -147,7 +151,7 @@ impl Book {
         if !missed.is_empty() {
             told.push(ToSession::AskAnswer(pb::AskAnswer { executions: missed }));
         }
-        // It does not have them, and shall not begin them any more.
+        // Return the jobs that the TaskTracker has not received and must no longer start.
         let unwanted = |execution: &u64| poll.draining || poll.leave || self.stops.contains_key(execution);
         let executions: Vec<u64> = self.jobs.keys().copied().filter(unwanted).collect();
         if !executions.is_empty() {
@@ -173,12 +177,13 @@ impl Book {
         (self.turn, told)
     }
 
-    /// Whether a quorum confirmed the leader after a poll came; one that was overtaken was sent before the newest.
+    /// Whether a quorum confirmed the leader after the poll arrived. A superseded poll was sent before the
+    /// newest, so the newest one's confirmation covers it.
     pub(super) fn is_confirmed(&self, turn: u64) -> bool {
         self.confirmed >= if turn == 0 { self.turn } else { turn }
     }
 
-    /// Whether a poll is to be answered now: there is something to tell, or it is the newest no more.
+    /// Whether the poll should return now, because there is something to deliver or a newer poll has arrived.
     pub(super) fn has_news(&self, turn: u64) -> bool {
         let untold = self.stops.values().any(|stop| !stop.told) || self.drain.is_some() != self.drain_told;
         !self.is_newest(turn) || !self.jobs.is_empty() || untold
@@ -188,7 +193,7 @@ impl Book {
         turn == self.turn
     }
 
-    /// The answer to a poll; only the newest one gets jobs.
+    /// Builds the response to a poll. Only the newest poll receives jobs.
     pub(super) fn answer(&mut self, turn: u64) -> pb::PollResponse {
         let mut jobs = Vec::new();
         if self.is_newest(turn) {
@@ -215,7 +220,7 @@ impl Book {
         }
     }
 
-    /// What became of these executions, if all are acknowledged.
+    /// Returns the acknowledgements of these executions' results, or `None` if any is missing.
     pub(super) fn answers(&self, executions: impl Iterator<Item = u64>) -> Option<Vec<pb::CompletedAnswer>> {
         executions.map(|execution| self.completed.get(execution).copied()).collect()
     }
@@ -224,7 +229,7 @@ impl Book {
         self.lines.get(execution).is_some_and(|last| *last >= up_to)
     }
 
-    /// It gave them back.
+    /// Removes jobs that the TaskTracker has returned.
     pub(super) fn returned(&mut self, executions: &[u64]) {
         executions.iter().for_each(|execution| drop(self.jobs.remove(execution)));
     }

@@ -1,4 +1,5 @@
-//! The stream of a TaskTracker that polls, and everybody who waits for what its session says.
+//! Runs a session stream on behalf of one long-polling TaskTracker, and serves the calls that wait for that
+//! session's messages.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,25 +20,27 @@ use crate::rpc::session_stream::{self, HEARTBEATS_MISSED, Responses};
 use crate::wire::pb::session_request::Message;
 use crate::wire::{Fault, Reason, pb};
 
-/// Messages to the session that may wait until it is read.
+/// The capacity of the channel to the session.
 const SAID_MAX: usize = 64;
-/// The most that one poll says.
+/// The maximum number of session messages that one poll produces.
 const SAID_A_POLL: usize = 6;
 
 pub(super) struct Link {
     say: mpsc::Sender<pb::SessionRequest>,
     book: watch::Sender<Book>,
     kinds: Vec<String>,
-    /// The scope of the token that opened the session, by which its messages are checked.
+    /// The scope of the token that opened the session. The session's messages are checked against it.
     scope: Scope,
-    /// How long a poll waits for news.
+    /// How long a poll waits for something to deliver.
     hold: Duration,
-    /// Whoever polled went away without its answer, or the token that opened the session has ended.
+    /// Cancelled when the poller disconnects before its response, or when the token that opened the session
+    /// expires or is revoked.
     gone: CancellationToken,
 }
 
 impl Link {
-    /// Begins a session by the hello of a poll. [`Link::hear`] is to be run with its responses.
+    /// Opens a session with a hello built from the poll. The caller must run [`SessionBridge::receive`] with
+    /// the returned responses.
     pub(super) fn open(
         tracker: &JobTracker,
         leader: LeaderHandle,
@@ -67,7 +70,7 @@ impl Link {
         Ok((Arc::new(link), responses))
     }
 
-    /// Writes down all that the session says, until it ends.
+    /// Records the session's messages until the session ends.
     pub(super) async fn hear(&self, responses: Responses) {
         let mut responses = pin!(responses.take_until(self.gone.cancelled()));
         while let Some(Ok(response)) = responses.next().await {
@@ -90,16 +93,17 @@ impl Link {
         self.scope == Asking::scope()
     }
 
-    /// Answers when a quorum has confirmed the leader and there is news, or after a while without.
+    /// Serves one poll. Returns once a quorum has confirmed the leader and either there is something to
+    /// deliver or the wait has timed out.
     pub(super) async fn poll(&self, poll: &pb::PollRequest) -> Result<pb::PollResponse, Over> {
         self.soon(Book::is_attached).await?;
         let Ok(room) = self.say.try_reserve_many(SAID_A_POLL) else {
-            let busy = Fault::not_applied(Reason::Busy, "too much of this TaskTracker is waiting");
+            let busy = Fault::not_applied(Reason::Busy, "too many messages of this TaskTracker are queued; retry with fewer concurrent requests");
             return Err(if self.say.is_closed() { Over::Ended } else { Over::Refused(Box::new(busy)) });
         };
         let turn = self.note(|book| {
             let (turn, told) = book.poll(poll);
-            // While the book is held, so that the session hears of polls in their order.
+            // Send while the state is locked, so that the session receives the polls in order.
             room.zip(told).for_each(|(place, message)| place.send(request(message)));
             turn
         });
@@ -111,14 +115,15 @@ impl Link {
             };
         }
         self.soon(|book| book.is_confirmed(turn)).await?;
-        // Nothing new is an answer as well.
+        // A timeout is not an error: it produces a response without new jobs.
         let news = tokio::time::timeout(self.hold, self.until(|book| book.has_news(turn))).await;
         news.unwrap_or(Ok(()))?;
         held.answered = true;
         Ok(self.note(|book| book.answer(turn)))
     }
 
-    /// What became of each result; `None` if the session ended before all of it was known.
+    /// Reports results and returns their acknowledgements, or `None` if the session ended before all had
+    /// arrived.
     pub(super) async fn complete(&self, results: &[pb::ExecutionResult]) -> Option<Vec<pb::CompletedAnswer>> {
         let answers = |book: &Book| book.answers(results.iter().map(|result| result.execution));
         self.until(Book::is_attached).await.ok()?;
@@ -126,13 +131,14 @@ impl Link {
         if known.is_none() {
             let free_slots = u32::from(!self.book.borrow().is_draining());
             self.say(Message::Completed(pb::Completed { results: results.to_vec(), free_slots })).await?;
-            // What is known counts, also if the session has ended since.
+            // Acknowledgements that have arrived stay valid even if the session has ended since.
             let _ = self.until(|book| answers(book).is_some()).await;
         }
         known.or_else(|| answers(&self.book.borrow()))
     }
 
-    /// Up to which line each execution's are committed or dropped; `None` if the session ended before that.
+    /// Reports log lines and returns the last committed or dropped line of each execution, or `None` if the
+    /// session ended first.
     pub(super) async fn report(&self, logs: &[pb::ExecutionLines]) -> Option<Vec<pb::ExecutionLinesAck>> {
         let acks: Vec<_> = logs.iter().map(all_lines).collect();
         let are_known = |book: &Book| acks.iter().all(|ack| book.has_lines(ack.execution, ack.up_to));
@@ -144,32 +150,32 @@ impl Link {
         are_known(&self.book.borrow()).then_some(acks)
     }
 
-    /// Nothing depends on it, so nobody waits for it.
+    /// Reports progress. It is best effort, so no acknowledgement is awaited.
     pub(super) async fn progress(&self, executions: Vec<pb::ExecutionProgress>) {
         if !executions.is_empty() {
             let _ = self.say(Message::Progress(pb::Progress { executions })).await;
         }
     }
 
-    /// `None` if the session has ended.
+    /// Returns executions to the cluster. The result is `None` if the session has ended.
     pub(super) async fn give_back(&self, returned: &pb::Returned) -> Option<()> {
         self.until(Book::is_attached).await.ok()?;
         self.note(|book| book.returned(&returned.executions));
         self.say(Message::Returned(returned.clone())).await
     }
 
-    /// Waits until the book shows it.
+    /// Waits until the state satisfies the condition or the session ends.
     async fn until(&self, shows: impl Fn(&Book) -> bool) -> Result<(), Over> {
         let mut book = self.book.subscribe();
         let seen = book.wait_for(|book| book.over().is_some() || shows(book)).await;
         seen.map_or(Err(Over::Ended), |book| book.over().cloned().map_or(Ok(()), Err))
     }
 
-    /// The same for what a leader with a majority does at once.
+    /// Like `wait_until`, but with a timeout, for conditions that a leader with a majority meets promptly.
     async fn soon(&self, shows: impl Fn(&Book) -> bool) -> Result<(), Over> {
         let patience = HEARTBEATS_MISSED * self.hold;
         tokio::time::timeout(patience, self.until(shows)).await.unwrap_or_else(|_| {
-            let fault = not_leader("no majority confirms that this JobTracker leads").into();
+            let fault = not_leader("this JobTracker could not confirm its leadership with a majority; retry").into();
             Err(Over::Refused(Box::new(fault)))
         })
     }
@@ -181,11 +187,11 @@ impl Link {
     fn note<T>(&self, change: impl FnOnce(&mut Book) -> T) -> T {
         let mut noted = None;
         self.book.send_modify(|book| noted = Some(change(book)));
-        noted.expect("the change was made")
+        noted.expect("send_modify runs the closure")
     }
 }
 
-/// A poll that is not answered yet.
+/// A poll that has not returned yet.
 struct Held<'a> {
     link: &'a Link,
     turn: u64,
@@ -193,7 +199,8 @@ struct Held<'a> {
 }
 
 impl Drop for Held<'_> {
-    /// Whoever hangs up has ended, or polls again: like a stream that breaks, it gets nothing until then.
+    /// A poller that disconnects has either stopped or will poll again. As with a broken stream, it receives
+    /// no jobs until then.
     fn drop(&mut self) {
         if !self.answered && self.link.book.borrow().is_newest(self.turn) {
             self.link.gone.cancel();

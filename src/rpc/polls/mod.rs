@@ -1,7 +1,8 @@
-//! TaskTrackers that poll, at the leader: each has a session like any other, and a [`Link`] that speaks on its stream.
+//! TaskTracker long polling at the leader. Each polling TaskTracker has an ordinary session, whose stream a
+//! [`SessionBridge`] runs on its behalf.
 //!
-//! What a session promises is kept by the session. Whoever polls names all that it has each time, so nothing here has to outlive
-//! the leader: at the next one its next poll attaches it anew.
+//! The session provides all delivery guarantees. Every poll lists all executions that the TaskTracker holds,
+//! so no state here has to survive a leader change: the next poll attaches to the new leader.
 
 mod book;
 mod link;
@@ -27,12 +28,14 @@ use crate::jobtracker::session::FromTracker;
 use crate::wire::pb::session_request::Message;
 use crate::wire::{Fault, Reason, pb};
 
-/// TaskTrackers that may poll at a time: as many as may be connected, since most poll without a pause.
+/// The maximum number of polling TaskTrackers. It matches the number that may be connected, because most poll
+/// continuously.
 const POLLERS_MAX: usize = 20_000;
-/// Sessions that one poll may begin. More than one is needed only when the last one ended under it.
+/// The maximum number of sessions that one poll may open. It needs another only if the previous one ended
+/// during the poll.
 const SESSIONS_A_POLL: usize = 3;
 
-/// One start of a TaskTracker's process.
+/// Identifies one incarnation of a TaskTracker process.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Who {
     node_group: NodeGroup,
@@ -84,7 +87,8 @@ impl Polls {
         let logs: Vec<_> = logs.into_iter().filter(|of| !of.lines.is_empty()).collect();
         if logs.iter().any(|of| of.lines[0].number == 0) {
             let problem =
-                "is 0; count the lines of each execution from 1, so that a repeated one is kept once";
+                "is 0; number the lines of each execution from 1, so that resent lines can be \
+                 deduplicated";
             return Err(wrong(vec![FieldError::new("logs.lines.number", problem)]));
         }
         check_count("logs", logs.len())?;
@@ -143,7 +147,7 @@ impl Polls {
         Ok(pb::ReturnResponse {})
     }
 
-    /// The TaskTracker that a request names, if the caller may act as it.
+    /// Returns the TaskTracker that a request names, if the caller may act as it.
     fn identify(&self, node_group: &str, identity: &str, start: u64) -> Result<(Who, TrackerScope), Status> {
         let who = Who::read(node_group, identity, start)?;
         let scope = TrackerScope::of(&self.tracker, &who.node_group, &who.identity)?;
@@ -158,7 +162,7 @@ impl Polls {
         self.links.lock().get(who).is_some_and(|link| !Arc::ptr_eq(link, than))
     }
 
-    /// The session on which a poll is told; a new one if need be.
+    /// Returns the bridge for a poll, or opens a new session if none matches.
     fn link(&self, leader: &LeaderHandle, who: &Who, poll: &pb::PollRequest) -> Result<Arc<Link>, Status> {
         let mut links = self.links.lock();
         if let Some(link) = links
@@ -168,7 +172,8 @@ impl Polls {
             return Ok(Arc::clone(link));
         }
         if links.len() >= POLLERS_MAX && !links.contains_key(who) {
-            let text = format!("{POLLERS_MAX} TaskTrackers poll already");
+            let text = format!("the leader has reached its limit of {POLLERS_MAX} polling TaskTrackers; retry \
+             later or run fewer TaskTrackers");
             return Err(Fault::not_applied(Reason::Busy, text).into());
         }
         let (link, responses) = Link::open(&self.tracker, leader.clone(), poll)?;
@@ -185,7 +190,7 @@ impl Polls {
         Ok(link)
     }
 
-    /// A result that comes again is known by its run, which few callers will care to name.
+    /// Fills in missing run ids. A resent result is recognised by its run id, which most callers omit.
     fn name_runs(&self, results: &mut [pb::ExecutionResult]) {
         self.tracker.look(|machine| {
             for result in results.iter_mut().filter(|result| result.run_id.is_empty()) {
@@ -197,12 +202,12 @@ impl Polls {
 }
 
 fn check_count(field: &'static str, count: usize) -> Result<(), Status> {
-    let problem = || format!("has {count} executions; at most {EXECUTIONS_A_CALL} in one call");
+    let problem = || format!("has {count} executions; at most {EXECUTIONS_A_CALL} are allowed in one call");
     let wrong_count = (count > EXECUTIONS_A_CALL).then(|| wrong(vec![FieldError::new(field, problem())]));
     wrong_count.map_or(Ok(()), Err)
 }
 
-/// As the request names the field, not the session.
+/// Converts a field path of the session message into the corresponding path of the request.
 fn own_path(wrong: FieldError) -> FieldError {
     let field = wrong.field.strip_prefix("completed.").map(str::to_owned);
     FieldError { field: field.map_or(wrong.field, Into::into), ..wrong }

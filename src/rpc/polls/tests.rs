@@ -1,4 +1,4 @@
-//! What polls are answered, and what their session hears of them.
+//! Tests the responses to TaskTracker polls, and the session messages that the polls produce.
 
 use super::book::{Book, Over};
 use crate::wire::pb;
@@ -26,10 +26,10 @@ fn stops(answer: &pb::PollResponse) -> Vec<u64> {
     answer.stop.iter().map(|order| order.execution).collect()
 }
 
-/// A poll, and what was said of it beside the heartbeat.
+/// Records a poll and returns its session messages without the final heartbeat.
 fn say(book: &mut Book, request: &pb::PollRequest) -> (u64, Vec<ToSession>) {
     let (turn, mut told) = book.poll(request);
-    let beat = told.pop().expect("each tells at least that it came");
+    let beat = told.pop().expect("every poll produces a heartbeat");
     assert!(matches!(beat, ToSession::Heartbeat(beat) if beat.sequence == turn));
     (turn, told)
 }
@@ -43,7 +43,7 @@ fn what_was_pushed_comes_in_each_answer_until_a_poll_names_it() {
     assert!(book.has_news(turn));
     assert_eq!(jobs(&book.answer(turn)), [7, 8]);
     let (turn, _) = say(&mut book, &poll(1, &[]));
-    assert_eq!(jobs(&book.answer(turn)), [7, 8], "the answer was lost, and the poll came again");
+    assert_eq!(jobs(&book.answer(turn)), [7, 8], "a lost response is repeated when the poll is retried");
     let (turn, _) = say(&mut book, &pb::PollRequest { owed: vec![8], ..poll(2, &[7]) });
     assert!(!book.has_news(turn));
     assert_eq!(jobs(&book.answer(turn)), [0; 0]);
@@ -58,7 +58,7 @@ fn a_poll_that_was_overtaken_gets_no_jobs_and_tells_nothing() {
     let (late, told) = book.poll(&poll(3, &[]));
     assert_eq!(told, []);
     for overtaken in [older, late] {
-        assert!(book.has_news(overtaken), "it waits no longer");
+        assert!(book.has_news(overtaken), "a superseded poll returns at once");
         assert_eq!(jobs(&book.answer(overtaken)), [0; 0]);
     }
     assert_eq!(jobs(&book.answer(newer)), [7]);
@@ -173,7 +173,8 @@ fn a_refusal_says_whether_the_next_poll_begins_anew() {
     }
 }
 
-/// Ids only grow, so what ran for long has a smaller one than all that came and went meanwhile.
+/// Execution ids only grow, so a long execution has a smaller id than all that started and finished in the
+/// meantime.
 #[test]
 fn the_answer_to_a_long_execution_is_there_however_many_others_have_ended() {
     let mut book = Book::new(&poll(1, &[]));

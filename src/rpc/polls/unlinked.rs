@@ -1,5 +1,6 @@
-//! What a TaskTracker hands in that has no session here: the leader changed and its next poll is still to come, or it was silent
-//! for too long. The tables know whose an execution is, and the machine decides, as with any result that comes late.
+//! Handles results, log lines and returns from a polling TaskTracker that has no session here, because the
+//! leader changed since its last poll or its session timed out. The tables record which TaskTracker owns each
+//! execution, and the state machine decides as it does for any late result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +73,7 @@ pub(super) async fn give_back(
     command(tracker, Command::Return(Return { executions, began })).await.map(drop)
 }
 
-/// Those that a TaskTracker of another name has: they are not this one's to end.
+/// Returns the executions that belong to another TaskTracker, which this one must not affect.
 fn strangers(tracker: &JobTracker, who: &Who, executions: &[ExecutionId]) -> BTreeSet<ExecutionId> {
     tracker.look(|machine| {
         let name = (who.node_group.clone(), who.identity.clone());
