@@ -1,4 +1,4 @@
-//! The files, as they are and compressed.
+//! The console's static files, in plain and gzip form, embedded in the binary or read from disk.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -14,11 +14,12 @@ use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
 
 const PAGE: &str = "index.html";
-/// How the page names its files.
+/// The placeholder prefix of the asset URLs in the page.
 const FILES: &str = "/console/VERSION";
-/// No address of the console has more parts.
+/// The maximum number of path segments in a console URL.
 const DEPTH_MAX: usize = 4;
-/// All that comes from elsewhere is refused, and so is every script within the page but the one whose digest follows.
+/// The Content Security Policy. It blocks other origins, and all inline scripts except the import map, whose
+/// digest is appended.
 const POLICY: &str = "default-src 'none'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; \
     form-action 'none'; frame-ancestors 'none'; script-src 'self'";
 const INLINE: (&str, &str) = ("<script type=\"importmap\">", "</script>");
@@ -29,7 +30,7 @@ macro_rules! files {
     };
 }
 
-/// All of `console/`; a test compares.
+/// Every file in `console/`. A test checks that the list is complete.
 pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "icon.svg" "index.html" "style.css"
     "app/api.js" "app/html.js" "app/live.js" "app/main.js" "app/route.js" "app/show.js" "app/words.js"
@@ -42,7 +43,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "words/en.js" "words/zh-said.js" "words/zh.js"
 };
 
-/// One file, ready to be sent.
+/// One file, ready to be served.
 #[derive(Clone, Debug)]
 pub(super) struct Sent {
     pub(super) media_type: &'static str,
@@ -50,7 +51,7 @@ pub(super) struct Sent {
     pub(super) gzip: Bytes,
 }
 
-/// The page, and what it may load.
+/// The HTML page and its Content Security Policy.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
     pub(super) sent: Sent,
@@ -63,7 +64,7 @@ pub(super) enum Files {
         version: String,
         files: BTreeMap<&'static str, Sent>,
     },
-    /// Read anew for each request.
+    /// The files are read from this directory for each request.
     OnDisk(PathBuf),
 }
 
@@ -83,7 +84,7 @@ impl Files {
         Files::OnDisk(folder)
     }
 
-    /// Whether they are the same as long as the process runs.
+    /// Whether the files stay the same for the lifetime of the process.
     pub(super) fn stay(&self) -> bool {
         matches!(self, Files::BuiltIn { .. })
     }
@@ -95,7 +96,8 @@ impl Files {
         }
     }
 
-    /// The page at this path. It names its files from there, so a proxy may put any prefix before all paths and need not say so.
+    /// Renders the page for a URL path. Asset URLs are relative to that path, so a proxy can add any prefix
+    /// without configuration.
     pub(super) fn page(&self, at: &str) -> Page {
         let root = match at.matches('/').count() {
             ..=1 => "./".to_owned(),
@@ -128,8 +130,8 @@ impl Sent {
             _ => "text/plain; charset=utf-8",
         };
         let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
-        gzip.write_all(&bytes).expect("memory takes everything");
-        let gzip = gzip.finish().expect("memory takes everything").into();
+        gzip.write_all(&bytes).expect("writing to memory cannot fail");
+        let gzip = gzip.finish().expect("writing to memory cannot fail").into();
         let plain = match bytes {
             Cow::Borrowed(bytes) => Bytes::from_static(bytes),
             Cow::Owned(bytes) => bytes.into(),
@@ -145,7 +147,7 @@ impl Page {
         let inline =
             html.split_once(start).and_then(|(_, rest)| rest.split_once(end)).map_or("", |(map, _)| map);
         let policy = format!("{POLICY} 'sha256-{}'", BASE64_STANDARD.encode(Sha256::digest(inline)));
-        let policy = policy.parse().expect("it has printable characters alone");
+        let policy = policy.parse().expect("the policy is a valid header value");
         Page { sent: Sent::new(PAGE, Cow::Owned(html.into_bytes())), policy }
     }
 }

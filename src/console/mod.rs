@@ -1,7 +1,8 @@
-//! The console: the files of `console/` within the binary, and its page at each address that is nothing else.
+//! Serves the console: the files of `console/`, embedded in the binary, and the single page for every URL
+//! that matches no other route.
 //!
-//! It has no way of its own to the cluster: its scripts call the HTTP API of the same port, so that a script can do whatever
-//! a page does. Not here: who may ask (`front`).
+//! The console has no private API. Its scripts call the HTTP API on the same port, so anything that a page
+//! does can also be scripted. Request filtering is in `front`.
 
 mod files;
 
@@ -20,7 +21,8 @@ use axum::routing::get;
 
 use files::{Files, Sent};
 
-/// Who changes the console names its folder here, and sees each change without a build.
+/// For console development: if this variable names a directory, files are served from it, and changes need no
+/// rebuild.
 const FOLDER: &str = "RAFTSMAN_CONSOLE_DIR";
 
 static FILES: LazyLock<Files> = LazyLock::new(|| match std::env::var_os(FOLDER) {
@@ -28,7 +30,8 @@ static FILES: LazyLock<Files> = LazyLock::new(|| match std::env::var_os(FOLDER) 
     None => Files::built_in(),
 });
 
-/// What the page loads. The digest of all files is part of the address, so browsers keep them for good.
+/// The routes for the page's assets. Their URLs contain the digest of all files, so browsers can cache them
+/// indefinitely.
 pub(crate) fn routes() -> Router {
     Router::new().route("/console/{version}/{*path}", get(file))
 }
@@ -37,7 +40,8 @@ async fn file(Path((version, path)): Path<(String, String)>, headers: HeaderMap)
     let Some(sent) = FILES.find(&path) else {
         return (StatusCode::NOT_FOUND, "the console has no such file\n").into_response();
     };
-    // During an upgrade a page of one release may get files of another one: they are shown and not kept.
+    // During an upgrade, a page of one release may request files from another. They are served but not
+    // cached.
     let keep = if version == FILES.version() && FILES.stay() {
         "public, max-age=31536000, immutable"
     } else {
@@ -46,14 +50,14 @@ async fn file(Path((version, path)): Path<(String, String)>, headers: HeaderMap)
     answer(sent, &headers, keep)
 }
 
-/// Whether a request that nothing else answers is that of a person with a browser.
+/// Whether a request that matched no route is a browser navigation.
 pub(crate) fn is_for_page<B>(request: &Request<B>) -> bool {
     let accepts = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     [Method::GET, Method::HEAD].contains(request.method())
         && (request.uri().path() == "/" || accepts.contains("text/html"))
 }
 
-/// The one page; its script reads the address.
+/// Serves the single page. Its script does the routing.
 pub(crate) fn page(at: &str, headers: &HeaderMap) -> Response {
     let page = FILES.page(at);
     let mut response = answer(page.sent, headers, if FILES.stay() { "no-cache" } else { "no-store" });

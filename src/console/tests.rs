@@ -1,4 +1,4 @@
-//! The console as it is served: whole, small, with the headers that a browser needs, and no file that its list lacks.
+//! Tests the served console: the list of embedded files, the page size and the HTTP headers.
 
 use std::path::Path;
 
@@ -20,7 +20,7 @@ fn found(folder: &Path, into: &mut Vec<String>) {
         let path = entry.expect("the checkout can be read").path();
         match path.is_dir() {
             true => found(&path, into),
-            false => into.push(path.strip_prefix(root()).expect("it is within").display().to_string()),
+            false => into.push(path.strip_prefix(root()).expect("the path is under the root").display().to_string()),
         }
     }
 }
@@ -37,7 +37,7 @@ fn every_file_of_the_console_is_in_the_binary() {
 
 #[test]
 fn what_was_taken_from_npm_is_as_it_was_there() {
-    let file = |name: &str| BUILT_IN.iter().find(|(path, _)| *path == name).expect("it is there").1;
+    let file = |name: &str| BUILT_IN.iter().find(|(path, _)| *path == name).expect("the file is embedded").1;
     let table = String::from_utf8_lossy(file("vendor/README.md"));
     for (path, bytes) in
         BUILT_IN.iter().filter(|(path, _)| path.starts_with("vendor/") && path.ends_with(".js"))
@@ -78,7 +78,7 @@ fn the_page_finds_its_files_from_where_it_is() {
 fn a_browser_gets_the_page_wherever_nothing_else_is() {
     let is_for = |method: &str, path: &str, accept: &str| {
         let request = Request::builder().method(method).uri(path).header(ACCEPT, accept);
-        is_for_page(&request.body(Body::empty()).expect("it is a request"))
+        is_for_page(&request.body(Body::empty()).expect("the request is valid"))
     };
     assert!(is_for("GET", "/", "*/*"));
     assert!(is_for("GET", "/jobs/42.0", "text/html,application/xhtml+xml"));
@@ -89,7 +89,7 @@ fn a_browser_gets_the_page_wherever_nothing_else_is() {
 #[test]
 fn the_page_runs_no_script_but_its_own() {
     let response = page("/", &HeaderMap::new());
-    let policy = response.headers()[CONTENT_SECURITY_POLICY].to_str().expect("it is text");
+    let policy = response.headers()[CONTENT_SECURITY_POLICY].to_str().expect("the header is ASCII");
     assert!(policy.contains("script-src 'self' 'sha256-") && !policy.contains("unsafe"), "{policy}");
     assert_eq!(response.headers()[CACHE_CONTROL], "no-cache");
 }

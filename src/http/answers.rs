@@ -1,4 +1,4 @@
-//! Answers and refusals as HTTP has them.
+//! Builds HTTP responses from response messages and RPC errors.
 
 use axum::http::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use axum::http::{HeaderName, StatusCode};
@@ -14,20 +14,20 @@ use crate::wire::{Certainty, ERROR_DOMAIN, Fault, NOT_APPLIED, OUTCOME_TRAILER, 
 const JSON: &str = "application/json";
 
 pub(super) fn message(answer: &DynamicMessage) -> Response {
-    let text = serde_json::to_string(&write(answer)).expect("its names are strings") + "\n";
+    let text = serde_json::to_string(&write(answer)).expect("all keys are strings") + "\n";
     ([(CONTENT_TYPE, JSON)], text).into_response()
 }
 
-/// The message with an `error` beside its fields.
+/// Builds the response for an unmet precondition: the message with an additional `error` field.
 pub(super) fn unmet(answer: &DynamicMessage, unmet: &Unmet) -> Response {
     let mut body = write(answer);
     let details = vec![error_info(&unmet.reason, "false")];
     body.add("error", error(unmet.status, unmet.code, &unmet.message, &details));
-    let text = serde_json::to_string(&body).expect("its names are strings") + "\n";
+    let text = serde_json::to_string(&body).expect("all keys are strings") + "\n";
     (unmet.status, [(CONTENT_TYPE.as_str(), JSON), (OUTCOME_TRAILER, NOT_APPLIED)], text).into_response()
 }
 
-/// A call that was refused or failed.
+/// The HTTP response for a call that was rejected or failed.
 #[derive(Debug)]
 pub(super) struct Failure(Response);
 
@@ -42,17 +42,17 @@ pub(super) fn failure(fault: &Fault) -> Failure {
 }
 
 pub(super) fn status(reason: Reason) -> StatusCode {
-    StatusCode::from_u16(reason.http_status()).expect("a test reads them all")
+    StatusCode::from_u16(reason.http_status()).expect("every reason has a valid HTTP status")
 }
 
-/// A failure for which HTTP has a more specific status than that of its reason.
+/// Builds an error response with an HTTP status that is more specific than that of its reason.
 pub(super) fn failure_as(status: StatusCode, fault: &Fault) -> Failure {
     let mut body = told(fault);
     body["error"]["code"] = status.as_u16().into();
     let mut response = (status, [(CONTENT_TYPE, JSON)], format!("{body}\n")).into_response();
     let headers = response.headers_mut();
     if let Some(delay) = fault.retry_after {
-        headers.insert(RETRY_AFTER, delay.as_millis().div_ceil(1000).to_string().parse().expect("digits"));
+        headers.insert(RETRY_AFTER, delay.as_millis().div_ceil(1000).to_string().parse().expect("a number is a valid header value"));
     }
     if fault.certainty == Certainty::NotApplied {
         headers.insert(HeaderName::from_static(OUTCOME_TRAILER), HeaderValue::from_static(NOT_APPLIED));
@@ -60,7 +60,7 @@ pub(super) fn failure_as(status: StatusCode, fault: &Fault) -> Failure {
     Failure(response)
 }
 
-/// The error model of gRPC's rich errors, with the names of their protos.
+/// Renders an error in gRPC's rich error model, with the field names of its protos.
 pub(super) fn told(fault: &Fault) -> Value {
     let reason = fault.reason;
     let mut details = vec![error_info(reason.as_str(), &reason.is_retryable().to_string())];
@@ -90,7 +90,7 @@ fn error_info(reason: &str, retryable: &str) -> Value {
     })
 }
 
-/// `NOT_FOUND`, as all languages but Rust write it.
+/// Returns the canonical name of a gRPC code, such as `NOT_FOUND`, instead of tonic's `NotFound`.
 fn status_name(code: tonic::Code) -> String {
     let name = format!("{code:?}");
     let mut text = String::new();
@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn a_refusal_names_its_reason_and_what_is_wrong() {
         let fault = Fault::wrong_fields(vec![FieldError::new("task_id", "is empty")]);
-        let told = serde_json::to_string_pretty(&told(&fault)).expect("it is JSON");
+        let told = serde_json::to_string_pretty(&told(&fault)).expect("the error serializes");
         expect_test::expect![[r#"
             {
               "error": {

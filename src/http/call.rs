@@ -1,7 +1,7 @@
-//! Calls of this process to its own gRPC services.
+//! In-process calls to this node's own gRPC services.
 //!
-//! The request message is produced lazily, when the service first reads its body. The services check the caller before that,
-//! so the body of a denied HTTP request is never read or parsed.
+//! The request message is produced lazily, when the service first reads its body. The services check the
+//! caller before that, so the body of a denied HTTP request is never read or parsed.
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -16,11 +16,11 @@ use tonic::{Code, Status, Streaming};
 
 use crate::wire::Fault;
 
-/// W3C's headers.
+/// The W3C trace context headers.
 static TRACE_CONTEXT: [HeaderName; 2] =
     [HeaderName::from_static("traceparent"), HeaderName::from_static("tracestate")];
 
-/// The services of a port.
+/// The gRPC services of the client port.
 #[derive(Clone, Debug)]
 pub(super) struct Calls(pub(super) Router);
 
@@ -34,7 +34,7 @@ impl Calls {
     ) -> Result<Streaming<DynamicMessage>, Status> {
         let mut request = Request::new(Body::from_stream(stream::once(frame.map_err(Status::from))));
         let path = format!("/{}/{}", call.parent_service().full_name(), call.name());
-        *request.uri_mut() = path.parse().expect("names of protos are words");
+        *request.uri_mut() = path.parse().expect("proto names form a valid path");
         *request.method_mut() = Method::POST;
         *request.version_mut() = Version::HTTP_2;
         let traced =
@@ -53,7 +53,7 @@ impl Calls {
     }
 }
 
-/// Decodes messages of which only the descriptor is known.
+/// Decodes messages by their descriptor.
 #[derive(Debug)]
 struct Described(MessageDescriptor);
 

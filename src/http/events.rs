@@ -1,7 +1,7 @@
-//! Streams as Server-Sent Events, which browsers open again by themselves.
+//! Serves streaming calls as Server-Sent Events, which browsers reconnect automatically.
 //!
-//! The `id` of an event says where a stream that breaks goes on: see [`PLACES`]. `end` is the last event of a stream that is
-//! over, `failure` that of one that failed.
+//! An event's `id` is the position at which a broken stream resumes; see [`RESUME_FIELDS`]. The last event is
+//! `end` if the stream completed and `failure` if it failed.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -16,12 +16,12 @@ use tonic::{Status, Streaming};
 use super::answers::told;
 use crate::wire::json::{Json, write};
 
-/// Proxies close what says nothing for long.
+/// The interval of keepalive comments. Proxies close connections that are idle for long.
 const SIGN_OF_LIFE_EVERY: Duration = Duration::from_secs(15);
-/// How soon a browser opens a stream again.
+/// Sets the browser's reconnection delay, in milliseconds.
 const RETRY: &str = "retry: 1000\n\n";
 
-/// By which field of its answers a call goes on where it broke, and by which of its request.
+/// The response field that holds a stream's position, and the request field that resumes the stream from it.
 #[derive(Debug)]
 pub(super) struct Place {
     of_answer: &'static str,
@@ -30,7 +30,7 @@ pub(super) struct Place {
 
 pub(super) const PLACES: [Place; 2] = [
     Place { of_answer: "token", of_request: "token" },
-    // Of the log: from the entry after this one.
+    // The log export resumes at the entry after this index.
     Place { of_answer: "index", of_request: "from_index" },
 ];
 
@@ -44,7 +44,7 @@ pub(super) fn response(answers: Streaming<DynamicMessage>) -> Response {
         Some((event(next), goes_on.then_some(answers)))
     });
     let events = stream::iter([RETRY.to_owned()]).chain(events).map(Ok::<_, Infallible>);
-    // nginx hands on what it gets at once if it is told to.
+    // `x-accel-buffering: no` makes nginx pass events on without buffering.
     let headers = [(CONTENT_TYPE.as_str(), "text/event-stream"), ("x-accel-buffering", "no")];
     (headers, Body::from_stream(events)).into_response()
 }
@@ -80,7 +80,8 @@ mod tests {
                 let answer = rule.call.output().get_field_by_name(place.of_answer);
                 answer.is_some() && rule.call.input().get_field_by_name(place.of_request).is_some()
             };
-            // Who leads is told anew to whoever asks, and what was before matters to nobody; half a file helps nobody either.
+            // A leadership subscription always starts with the current state, and a partial snapshot cannot
+            // be continued.
             let is_of_now = ["Subscribe", "SaveSnapshot"].contains(&rule.call.name());
             assert_ne!(PLACES.iter().any(has), is_of_now, "{}", rule.call.full_name());
         }

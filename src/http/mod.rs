@@ -1,8 +1,10 @@
-//! The HTTP API: JSON in, a gRPC call to the services of this very port, JSON out.
+//! The HTTP API: transcodes a JSON request into a call to this port's gRPC services, and the response back
+//! into JSON.
 //!
-//! The rules in the protos say which request means which call, and `wire::json` turns messages into JSON and back, so a new
-//! call or field needs no line here. A call takes the way of any other: the same limits, the same leader, the same refusals.
-//! `front` stands before all of it. Not here: LTS's own commands (`rpc::lts_commands`).
+//! The `google.api.http` rules in the protos map routes to calls, and `wire::json` converts the messages, so
+//! a new call or field needs no code here. An HTTP call follows the same path as a gRPC call, with the same
+//! limits, leader and errors. The checks in `front` run first. LTS's HTTP commands are in
+//! `rpc::lts_commands`.
 
 mod answers;
 mod call;
@@ -29,17 +31,17 @@ use rules::{Found, RULES};
 
 use crate::wire::{Fault, Reason};
 
-/// `calls` are the gRPC services of the port.
+/// Returns the `/v1` routes. `calls` is the router of the port's gRPC services.
 pub(crate) fn routes(calls: Router) -> Router {
     Router::new().route("/v1/{*path}", any(answer)).with_state(Calls(calls))
 }
 
-/// What explains them.
+/// Returns the routes of the API documentation.
 pub(crate) fn pages() -> Router {
     page::routes()
 }
 
-/// A refusal, for who stands before the routes.
+/// Builds an error response, for middleware that runs before the routes.
 pub(crate) fn refused(fault: &Fault) -> Response {
     failure(fault).into_response()
 }
@@ -63,13 +65,13 @@ async fn asked(calls: Calls, request: Request) -> Result<Response, Failure> {
     let (rule, values) = match RULES.find(&head.method, path) {
         Found::Rule(rule, values) => (rule, values),
         Found::OtherMethods(allowed) => {
-            let text = format!("{path} takes {allowed}");
+            let text = format!("{path} does not support this method; use {allowed}");
             let mut response = failure(&Fault::not_applied(Reason::MethodNotAllowed, text)).into_response();
-            response.headers_mut().insert(ALLOW, allowed.parse().expect("methods are words"));
+            response.headers_mut().insert(ALLOW, allowed.parse().expect("method names are valid header values"));
             return Ok(response);
         }
         Found::Nothing => {
-            let text = format!("there is nothing at {path}; /docs lists what there is");
+            let text = format!("no route matches {path}; /docs lists all routes");
             return Err(failure(&Fault::not_applied(Reason::PathUnknown, text)));
         }
     };

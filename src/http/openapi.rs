@@ -1,6 +1,6 @@
-//! The API for programs that write clients: `docs/openapi.json`, from the same rules, descriptors and comments that answer.
+//! Generates `docs/openapi.json` from the same HTTP rules, descriptors and comments that the server uses.
 //!
-//! `UPDATE_EXPECT=1 cargo test --features server --lib http::openapi` rewrites it.
+//! `UPDATE_EXPECT=1 cargo test --features server --lib http::openapi` regenerates it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,13 +15,13 @@ use super::rules::{Part, RULES, Rule, rules_of};
 use crate::wire::json::{BASE64, PROTOCOL, is_id, word};
 
 const JOB_ID: &str = "^[0-9]+\\.[0-9]+$";
-/// Only one of them may be given.
+/// These parameters are mutually exclusive.
 const EITHER: [&str; 2] = ["filter.job_id", "filter.run_id"];
 
-/// The comment in front of something in a proto.
+/// Returns the leading comment of an element of a proto file.
 fn comment(file: &FileDescriptor, path: &[i32]) -> String {
     let locations =
-        file.file_descriptor_proto().source_code_info.as_ref().expect("it is kept").location.iter();
+        file.file_descriptor_proto().source_code_info.as_ref().expect("the descriptors include source info").location.iter();
     let text =
         locations.filter(|location| location.path == path).find_map(|at| at.leading_comments.as_deref());
     text.unwrap_or_default().lines().map(str::trim).collect::<Vec<_>>().join(" ").trim().to_owned()
@@ -33,7 +33,7 @@ fn document() -> Value {
     for rule in &RULES.0 {
         let (path, in_path) = template(rule);
         let id = operation_id(rule);
-        assert!(named.insert(id.clone()), "{id} is there twice");
+        assert!(named.insert(id.clone()), "duplicate operation id {id}");
         let method = rule.method.as_str().to_lowercase();
         paths.entry(path).or_default().insert(method, operation(rule, &id, &in_path, &mut types));
     }
@@ -49,8 +49,9 @@ fn document() -> Value {
         "info": {
             "title": "Raftsman",
             "version": "v1",
-            "description": "Submits, watches and steers jobs of a Raftsman cluster. Any JobTracker takes any call. \
-                Ids and large numbers are text, times RFC 3339, spans such as `60s`; what is absent is left out.",
+            "description": "Submit, inspect and manage the jobs of a Raftsman cluster. Any JobTracker accepts \
+             any call. Ids are strings, timestamps are RFC 3339, and durations look like \
+             `60s`. Absent fields are omitted.",
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
         },
         "servers": [{ "url": "/" }],
@@ -74,7 +75,7 @@ fn document() -> Value {
     })
 }
 
-/// The path with the names of its parts, and for each the field that it is of.
+/// Returns the OpenAPI path template, and the name and request field of each path parameter.
 fn template(rule: &Rule) -> (String, Vec<(String, String)>) {
     let (mut path, mut names) = (String::new(), Vec::<(String, String)>::new());
     for part in &rule.path {
@@ -95,7 +96,7 @@ fn template(rule: &Rule) -> (String, Vec<(String, String)>) {
     (path, names)
 }
 
-/// The call's name, and what its other ways are by.
+/// Returns the call's name, with a suffix that distinguishes its additional bindings.
 fn operation_id(rule: &Rule) -> String {
     let first = &rules_of(&rule.call)[0];
     let by = |rule: &Rule| {
@@ -125,7 +126,7 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Ty
     let mut parameters: Vec<Value> =
         in_path.iter().map(|(name, field)| path_parameter(call, name, field, types)).collect();
     let input = call.input();
-    // What is in the path is nowhere else, nor is what may not stand beside it.
+    // Fields in the path, and the other fields of their oneofs, appear neither in the query nor in the body.
     let taken: Vec<FieldDescriptor> = in_path
         .iter()
         .filter_map(|(_, field)| input.get_field_by_name(field.split('.').next().unwrap_or_default()))
@@ -139,7 +140,8 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Ty
     if input.get_field_by_name("idempotency").is_some() {
         parameters.push(json!({
             "name": "Idempotency-Key", "in": "header", "schema": { "type": "string", "minLength": 1, "maxLength": 64 },
-            "description": "Makes the call safe to repeat: the same key gets the first answer, for 24 h.",
+            "description": "Makes the call idempotent: for 24 hours, a retry with the same key returns the \
+             original response.",
         }));
     }
     if input.get_field_by_name(REVISION_FIELD).is_some() {
@@ -158,7 +160,7 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Ty
     if call.is_server_streaming() && goes_on {
         parameters.push(json!({
             "name": "Last-Event-ID", "in": "header", "schema": { "type": "string" },
-            "description": "The id of the last event that was seen: the stream goes on behind it.",
+            "description": "The id of the last event received. The stream resumes after it.",
         }));
     }
     let mut operation = json!({
@@ -166,7 +168,7 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Ty
         "responses": {
             "200": { "description": comment(&call.output().parent_file(), call.output().path()), "content": answer(call, types) },
             "default": {
-                "description": "Refused or failed.",
+                "description": "The call was rejected or failed.",
                 "content": { "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } },
             },
         },
@@ -220,17 +222,18 @@ fn path_parameter(call: &MethodDescriptor, name: &str, path: &str, types: &mut T
     };
     let (schema, about) = match name {
         "number" => {
-            (json!({ "type": "string", "pattern": "^[0-9]+$" }), "Which run of the job, from 0.".to_owned())
+            (json!({ "type": "string", "pattern": "^[0-9]+$" }), "The number of the run within its job, starting at 0.".to_owned())
         }
         "job_id" if field.name() == "run_id" => {
-            (json!({ "type": "string", "pattern": JOB_ID }), "Its job.".to_owned())
+            (json!({ "type": "string", "pattern": JOB_ID }), "The id of the run's job.".to_owned())
         }
         _ => (types.one(&field, &field.kind()), types.about(&field)),
     };
     json!({ "name": name, "in": "path", "required": true, "schema": schema, "description": about })
 }
 
-/// Fields of messages have parameters of their own, such as `create_time.from_time`.
+/// Adds the query parameters for a field. Each field of a nested message is its own parameter, such as
+/// `create_time.from_time`.
 fn query(
     field: &FieldDescriptor,
     name: &str,
@@ -254,7 +257,7 @@ fn query(
         .push(json!({ "name": name, "in": "query", "schema": schema, "description": types.about(field) }));
 }
 
-/// The messages and enums that something refers to.
+/// The schemas of the messages and enums that have been referenced.
 #[derive(Default)]
 struct Types(BTreeMap<String, Value>);
 
@@ -271,7 +274,7 @@ impl Types {
     fn message(&mut self, message: &MessageDescriptor) -> Value {
         let name = message.name().to_owned();
         if !self.0.contains_key(&name) {
-            // In its place before its fields are looked at, which may be of the same type.
+            // Insert a placeholder first, because the message's fields may refer to its own type.
             self.0.insert(name.clone(), Value::Null);
             let mut schema = self.object(message.fields().collect::<Vec<_>>().iter());
             schema["description"] = comment(&message.parent_file(), message.path()).into();
@@ -306,7 +309,8 @@ impl Types {
             if matches!(field.kind(), Kind::Bytes) {
                 let name = format!("{}{BASE64}", field.name());
                 let about =
-                    format!("The exact bytes of `{}` where that does not hold them; it wins.", field.name());
+                    format!("The exact bytes of `{}`, if that field cannot represent them. Takes \
+                     precedence.", field.name());
                 let schema = json!({ "type": "string", "contentEncoding": "base64", "description": about });
                 properties.insert(name, schema);
             }
@@ -316,7 +320,7 @@ impl Types {
 
     fn field(&mut self, field: &FieldDescriptor) -> Value {
         if field.is_map() {
-            let Kind::Message(entry) = field.kind() else { unreachable!("a map has entries") };
+            let Kind::Message(entry) = field.kind() else { unreachable!("a map field has an entry message") };
             let of = entry.map_entry_value_field();
             return json!({ "type": "object", "additionalProperties": self.one(&of, &of.kind()) });
         }
@@ -359,31 +363,31 @@ fn error() -> Value {
     let text = || json!({ "type": "string" });
     json!({
         "type": "object",
-        "description": "Why a call was refused or failed. `raftsman help errors` lists the reasons.",
+        "description": "The reason why a call was rejected or failed. `raftsman help errors` lists the reasons.",
         "required": ["error"],
         "properties": { "error": {
             "type": "object",
             "required": ["code", "status", "message", "details"],
             "properties": {
                 "code": { "type": "integer", "description": "The HTTP status." },
-                "status": { "type": "string", "description": "gRPC's status." },
-                "message": { "type": "string", "description": "One sentence for people." },
+                "status": { "type": "string", "description": "The name of the gRPC status code." },
+                "message": { "type": "string", "description": "A human-readable description of the error." },
                 "details": {
                     "type": "array",
-                    "description": "The first is an ErrorInfo, which has the reason.",
+                    "description": "The error details. The first is an ErrorInfo, which holds the reason.",
                     "items": { "type": "object", "required": ["@type"], "properties": {
                         "@type": text(),
-                        "reason": { "type": "string", "description": "Of an ErrorInfo: such as `JOB_NOT_FOUND`." },
+                        "reason": { "type": "string", "description": "In an ErrorInfo: the reason, such as `JOB_NOT_FOUND`." },
                         "domain": text(),
                         "metadata": { "type": "object", "additionalProperties": text() },
                         "field_violations": {
                             "type": "array",
-                            "description": "Of a BadRequest: every field that is wrong.",
+                            "description": "In a BadRequest: every invalid field.",
                             "items": {
                                 "type": "object", "properties": { "field": text(), "description": text() },
                             },
                         },
-                        "retry_delay": { "type": "string", "description": "Of a RetryInfo: when to call again." },
+                        "retry_delay": { "type": "string", "description": "In a RetryInfo: how long to wait before a retry." },
                     } },
                 },
             },
@@ -393,6 +397,6 @@ fn error() -> Value {
 
 #[test]
 fn the_openapi_document_is_fresh() {
-    let text = serde_json::to_string_pretty(&document()).expect("its names are strings") + "\n";
+    let text = serde_json::to_string_pretty(&document()).expect("all keys are strings") + "\n";
     expect_test::expect_file!["../../docs/openapi.json"].assert_eq(&text);
 }

@@ -1,5 +1,5 @@
-//! `/openapi.json` for programs and `/docs` for people: the same document, here as a page that needs no script and no other
-//! host.
+//! Serves the API documentation: `/openapi.json`, and the same document at `/docs` as an HTML page without
+//! scripts or external resources.
 
 use std::fmt::Write as _;
 use std::sync::LazyLock;
@@ -14,11 +14,11 @@ use crate::wire::Reason;
 
 const DOCUMENT: &str = include_str!("../../docs/openapi.json");
 const STYLE: &str = include_str!("page.css");
-/// The page has no script, and nobody may show it inside another one.
+/// The Content Security Policy: no scripts and no framing.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'; base-uri 'none'";
 
 static PAGE: LazyLock<String> =
-    LazyLock::new(|| page(&serde_json::from_str(DOCUMENT).expect("a test makes the document")));
+    LazyLock::new(|| page(&serde_json::from_str(DOCUMENT).expect("the generated OpenAPI document is valid JSON")));
 
 pub(super) fn routes() -> Router {
     let document = ([(CONTENT_TYPE, "application/json"), (X_CONTENT_TYPE_OPTIONS, "nosniff")], DOCUMENT);
@@ -53,7 +53,7 @@ fn page(document: &Value) -> String {
     )
 }
 
-const STRING: &str = "a String takes everything";
+const STRING: &str = "writing to a String cannot fail";
 
 fn call(path: &str, method: &str, call: &Value) -> String {
     let mut fields: String = list(&call["parameters"])
@@ -71,7 +71,7 @@ fn call(path: &str, method: &str, call: &Value) -> String {
     let answer: String = answers.map(|(_, of)| shape(&of["schema"])).collect();
     format!(
         "<details id=\"{}\"><summary><b>{}</b> <code>{}</code> <span>{}</span></summary><p>{}</p><table>{fields}\
-         </table><p>Answer: {answer}</p></details>",
+         </table><p>Response: {answer}</p></details>",
         escaped(text(&call["operationId"])),
         method.to_uppercase(),
         escaped(path),
@@ -99,7 +99,7 @@ fn reason(reason: &Reason) -> String {
     format!("<dt id=\"{reason}\"><code>{reason}</code> {}<dd>{meaning} {fix}", reason.http_status())
 }
 
-/// What a value looks like, with links to types.
+/// Describes a schema's type in HTML, with links to named types.
 fn shape(schema: &Value) -> String {
     if let Some(name) = schema["$ref"].as_str().and_then(|path| path.rsplit('/').next()) {
         return format!("<a href=\"#{name}\">{name}</a>");
@@ -107,20 +107,20 @@ fn shape(schema: &Value) -> String {
     match (text(&schema["type"]), text(&schema["format"])) {
         ("array", _) => format!("list of {}", shape(&schema["items"])),
         ("object", _) if !schema["additionalProperties"].is_null() => {
-            format!("names with {}", shape(&schema["additionalProperties"]))
+            format!("map of {}", shape(&schema["additionalProperties"]))
         }
-        ("string", "date-time") => "time".into(),
+        ("string", "date-time") => "timestamp".into(),
         ("string", _) if schema["examples"].is_array() => {
-            format!("text such as <code>{}</code>", escaped(text(&schema["examples"][0])))
+            format!("string such as <code>{}</code>", escaped(text(&schema["examples"][0])))
         }
         ("string", _) if schema["description"].is_string() => prose(&schema["description"]),
-        ("string", _) => "text".into(),
+        ("string", _) => "string".into(),
         ("", _) => "any JSON".into(),
         (other, _) => escaped(other),
     }
 }
 
-/// Text with `code` in it, and lists.
+/// Converts a description with backticked code and list items to HTML.
 fn prose(of: &Value) -> String {
     let mut html = String::new();
     for (number, piece) in escaped(text(of)).split('`').enumerate() {
@@ -153,12 +153,12 @@ mod tests {
 
     #[test]
     fn the_page_shows_every_call_and_needs_nobody_else() {
-        let document: Value = serde_json::from_str(DOCUMENT).expect("it is JSON");
+        let document: Value = serde_json::from_str(DOCUMENT).expect("the document is valid JSON");
         for (path, _) in members(&document["paths"]) {
             assert!(PAGE.contains(&format!("<code>{path}</code>")), "{path}");
         }
         assert!(!PAGE.contains("<script") && !PAGE.contains("http://") && !PAGE.contains("https://"));
-        // Every link leads somewhere.
+        // Every link must have a target.
         for link in PAGE.split("href=\"#").skip(1).filter_map(|rest| rest.split('"').next()) {
             assert!(PAGE.contains(&format!("id=\"{link}\"")), "{link}");
         }

@@ -66,7 +66,7 @@ impl Handling {
             None => answers::message(message),
         };
         if let Some(revision) = revision(message).filter(|_| response.status().is_success()) {
-            response.headers_mut().insert(ETAG, format!("\"{revision}\"").parse().expect("digits"));
+            response.headers_mut().insert(ETAG, format!("\"{revision}\"").parse().expect("a quoted number is a valid header value"));
         }
         if self.prefers_strict {
             response.headers_mut().insert("preference-applied", HeaderValue::from_static(STRICT));
@@ -102,15 +102,16 @@ impl Handling {
             ("CancelResponse", "CANCEL_REQUESTED") => return None,
             ("CancelResponse", "ALREADY_FINISHED") if was_cancelled => return None,
             ("TerminateResponse" | "RetryResponse", "NOT_FOUND") => {
-                known(Reason::RunNotFound, "the run does not exist or has expired".into())
+                known(Reason::RunNotFound, "the run does not exist or has expired; check its id".into())
             }
-            (_, "NOT_FOUND") => known(Reason::JobNotFound, "the job does not exist or has expired".into()),
+            (_, "NOT_FOUND") => known(Reason::JobNotFound, "the job does not exist or has expired; check its id".into()),
             (_, "REVISION_CONFLICT") => {
                 let revision = revision(message).unwrap_or_default();
                 known(Reason::RevisionConflict, format!("the job is at revision {revision}; read it again"))
             }
             (_, "KEY_TAKEN") => {
-                known(Reason::JobExists, "a live job has this task id in the target node group".into())
+                known(Reason::JobExists, "an active job has this task id in the target node group; cancel it or choose \
+                 another node group".into())
             }
             (_, "ALREADY_FINISHED") => conflict("the job or run has already finished"),
             (_, "ENDED") => conflict("the job has no further runs"),

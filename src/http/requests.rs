@@ -1,4 +1,4 @@
-//! A request as the message that its call takes: from the body, the query, the headers and the path, in this order.
+//! Builds a call's request message from the HTTP body, the query, the headers and the path, in that order.
 
 use axum::body::{Body, Bytes};
 use axum::http::HeaderMap;
@@ -18,18 +18,18 @@ use crate::wire::json::{Members, PROTOCOL, named, read_request, read_text_at, re
 use crate::wire::limits::{bytes_max, too_many_bytes};
 use crate::wire::{Fault, Reason};
 
-/// A request of 4 MiB, which is what a call takes, with room for how JSON writes it.
+/// Enough for the JSON form of a 4 MiB request, which is the limit of a call.
 const BODY_BYTES_MAX: usize = 12 << 20;
 /// A larger body is parsed on a blocking thread, so that it cannot delay Raft's heartbeats.
 const INLINE_BYTES_MAX: usize = 16 << 10;
-/// Large bodies that are parsed at a time, which bounds their CPU use and working memory.
+/// Limits how many large bodies are parsed at once, which bounds their CPU use and working memory.
 static PARSERS: Semaphore = Semaphore::const_new(4);
-/// Invalid query parameters that one error lists.
+/// The maximum number of invalid query parameters that one error lists.
 const VIOLATIONS_MAX: usize = 100;
 
-/// By which a request is known when it comes again.
+/// The header that identifies retries of a request.
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
-/// What a browser had last of a stream that broke.
+/// The header in which a browser sends the id of the last event of a broken stream.
 const LAST_EVENT_ID: &str = "last-event-id";
 
 /// A request whose body has not been read yet.
@@ -107,14 +107,14 @@ fn take_body(
     bytes_max: usize,
 ) -> Result<Vec<u8>, Fault> {
     let json: &RawValue = serde_json::from_slice(body).map_err(|wrong| {
-        Fault::wrong_fields(vec![FieldError::new("body", format!("is no JSON: {wrong}"))])
+        Fault::wrong_fields(vec![FieldError::new("body", format!("is not valid JSON: {wrong}"))])
     })?;
     let mut members = request_members("body", json)?;
     if field != "*" {
         let inner = message.get_field_by_name_mut(field).and_then(Value::as_message_mut);
-        let inner = inner.expect("a test reads each rule");
+        let inner = inner.expect("the rule's body names a message field");
         let lists = read_request(inner, &members, bytes_max)?;
-        inner.merge(lists.as_slice()).expect("they were encoded with this descriptor");
+        inner.merge(lists.as_slice()).expect("the lists were encoded with this descriptor");
         return Ok(Vec::new());
     }
     if message.descriptor().name() == "UpdateRequest" {
@@ -131,7 +131,7 @@ fn unwrap_stored_job(request: &mut Members<'_>) -> Result<(), Fault> {
         return Ok(());
     };
     let Some(spec) = job.get("spec").copied() else { return Ok(()) };
-    let stored = PROTOCOL.get_message_by_name("raftsman.v1.StoredJob").expect("it is in the protos");
+    let stored = PROTOCOL.get_message_by_name("raftsman.v1.StoredJob").expect("StoredJob is in the protos");
     if let Some(name) = job.keys().find(|name| stored.get_field_by_name(name).is_none()) {
         let problem = format!("has {name:.64} beside spec; put the fields to change into job.spec");
         return Err(Fault::wrong_fields(vec![FieldError::new("job", problem)]));
@@ -141,19 +141,20 @@ fn unwrap_stored_job(request: &mut Members<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// An update that does not say which fields change means those that it has (AIP-134), also the ones that it has as null.
+/// Derives a missing update mask from the fields that are present, including those that are null (AIP-134).
 fn imply_mask(message: &mut DynamicMessage, given: &Members<'_>) {
     let field = |name| message.descriptor().get_field_by_name(name);
     let (Some(mask), Some(of)) = (field("update_mask"), field("job")) else { return };
     let Kind::Message(of) = of.kind() else { return };
     if let Some(job) = given.get("job").filter(|_| !message.has_field(&mask)) {
         let paths = named(&of, job).into_iter().collect();
-        let mask = message.get_field_mut(&mask).as_message_mut().expect("it is a mask");
-        mask.transcode_from(&FieldMask { paths }).expect("its descriptor is that of the type");
+        let mask = message.get_field_mut(&mask).as_message_mut().expect("update_mask is a message");
+        mask.transcode_from(&FieldMask { paths }).expect("the descriptor matches the type");
     }
 }
 
-/// A page of anybody may send other types to anyone without asking first.
+/// Requires a JSON content type. Any web page can send other content types to any host without a CORS
+/// preflight.
 fn only_json(headers: &HeaderMap) -> Result<(), Fault> {
     let given = headers.get(CONTENT_TYPE).map(|value| value.to_str().unwrap_or("?"));
     let media_type = given.and_then(|given| given.split(';').next()).unwrap_or_default();
@@ -161,7 +162,7 @@ fn only_json(headers: &HeaderMap) -> Result<(), Fault> {
         return Ok(());
     }
     let text =
-        format!("the body is {:?}; send it as content-type: application/json", given.unwrap_or_default());
+        format!("the body has content type {:?}; send it with content-type: application/json", given.unwrap_or_default());
     Err(Fault::not_applied(Reason::MediaTypeUnsupported, text))
 }
 
@@ -179,7 +180,7 @@ async fn whole(headers: &HeaderMap, body: Body) -> Result<Vec<u8>, Fault> {
     let mut pieces = body.into_data_stream();
     while let Some(piece) = pieces.next().await {
         let piece = piece.map_err(|error| {
-            Fault::not_applied(Reason::InvalidArgument, format!("the body ended early: {error}"))
+            Fault::not_applied(Reason::InvalidArgument, format!("the body ended early ({error}); send the request again"))
         })?;
         if read.len() + piece.len() > BODY_BYTES_MAX {
             return Err(too_large());

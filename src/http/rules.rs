@@ -1,7 +1,7 @@
-//! Which call a request means: the `google.api.http` rules of the protos.
+//! Maps an HTTP method and path to a gRPC call, using the `google.api.http` rules of the protos.
 //!
-//! Paths are compared before they are decoded, so a name may hold a `/` as `%2F`. A name that spans several parts of a path, as
-//! in `{run_id=*/runs/*}`, is what its stars stand for, with `/` between: `42.0/3`.
+//! Paths are matched before they are percent-decoded, so a value may contain a `/` as `%2F`. A variable that
+//! spans several segments, as in `{run_id=*/runs/*}`, is the values of its wildcards joined by `/`: `42.0/3`.
 
 use std::sync::LazyLock;
 
@@ -15,26 +15,26 @@ use crate::wire::json::PROTOCOL;
 pub(super) static RULES: LazyLock<Rules> = LazyLock::new(|| {
     let calls = PROTOCOL.services().flat_map(|service| service.methods().collect::<Vec<_>>());
     let mut rules: Vec<Rule> = calls.flat_map(|call| rules_of(&call)).collect();
-    // So that a word goes before a name in the same place: the first match is the one.
+    // Sort literal segments before variables at the same position, because the first match wins.
     rules.sort_by(|one, other| one.path.cmp(&other.path));
     Rules(rules)
 });
 
-/// One way to make a call.
+/// One HTTP binding of a call.
 #[derive(Debug)]
 pub(super) struct Rule {
     pub(super) method: Method,
     pub(super) path: Vec<Part>,
-    /// The field that the body is; `*` is the whole request, and none takes no body.
+    /// The field that the body maps to. `*` is the whole request, and `None` means that there is no body.
     pub(super) body: Option<String>,
     pub(super) call: MethodDescriptor,
 }
 
-/// What stands between two `/` of a path.
+/// One segment of a path template.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Part {
     Word(String),
-    /// The value of this field, or a piece of it.
+    /// A variable that holds the value of this field, or part of it.
     Value(String),
 }
 
@@ -42,14 +42,14 @@ pub(super) enum Part {
 pub(super) struct Rules(pub(super) Vec<Rule>);
 
 pub(super) enum Found<'a> {
-    /// With the fields that stand in the path.
+    /// The matching rule, and the field values from the path.
     Rule(&'a Rule, Values),
-    /// The path is right; these methods are too.
+    /// The path matches, but only for the listed methods.
     OtherMethods(String),
     Nothing,
 }
 
-/// Paths of fields, and their values.
+/// Pairs of a field path and its value.
 pub(super) type Values = Vec<(String, String)>;
 
 impl Rules {
@@ -70,7 +70,8 @@ impl Rules {
 }
 
 impl Rule {
-    /// None if the path is another one, or no text.
+    /// Extracts the field values from a path. Returns `None` if the path does not match or is not valid
+    /// UTF-8.
     fn values(&self, parts: &[&str]) -> Option<Values> {
         if parts.len() != self.path.len() {
             return None;
@@ -94,12 +95,12 @@ impl Rule {
     }
 }
 
-/// `/v1/jobs/{run_id=*/runs/*}/logs` in its parts.
+/// Splits a template such as `/v1/jobs/{run_id=*/runs/*}/logs` into segments.
 fn parts(template: &str) -> Vec<Part> {
     let (mut parts, mut rest) = (Vec::new(), template);
     while let Some(next) = rest.strip_prefix('/') {
         if let Some(named) = next.strip_prefix('{') {
-            let (named, after) = named.split_once('}').expect("a name ends");
+            let (named, after) = named.split_once('}').expect("a path variable has a closing brace");
             let (field, shape) = named.split_once('=').unwrap_or((named, "*"));
             parts.extend(shape.split('/').map(|part| match part {
                 "*" => Part::Value(field.into()),
@@ -122,8 +123,8 @@ pub(super) fn rules_of(call: &MethodDescriptor) -> Vec<Rule> {
         return Vec::new();
     }
     let rule = options.get_extension(&http);
-    let first = rule.as_message().expect("it is an HttpRule");
-    let more = first.get_field_by_name("additional_bindings").expect("an HttpRule has them");
+    let first = rule.as_message().expect("the option is an HttpRule");
+    let more = first.get_field_by_name("additional_bindings").expect("HttpRule has this field");
     let more = more.as_list().unwrap_or_default().iter().filter_map(Value::as_message);
     std::iter::once(first).chain(more).map(|rule| read(rule, call)).collect()
 }
@@ -162,12 +163,13 @@ mod tests {
     #[test]
     fn every_call_has_a_path_or_is_a_stream_both_ways() {
         for call in PROTOCOL.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
-            // HTTP/1.1 answers only what was asked to its end; docs/reference/protocol.md has what TaskTrackers call in its place.
+            // HTTP/1.1 responds only after the whole request, so bidirectional streams have no route.
+            // docs/reference/protocol.md describes the calls that TaskTrackers use instead.
             assert_eq!(rules_of(&call).is_empty(), call.is_client_streaming(), "{}", call.full_name());
         }
     }
 
-    /// Who may only look may make a browser GET anything.
+    /// Any web page can make a browser send a GET request.
     #[test]
     fn what_changes_something_is_no_get() {
         for rule in &RULES.0 {
