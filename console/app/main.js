@@ -2,26 +2,26 @@
 import { signal } from '@preact/signals'
 import { render } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { Card, Empty, Heading, Icon } from '../parts/basics.js'
-import { lacks, lacksAll } from '../parts/button.js'
-import { Notes, Questions, say } from '../parts/notes.js'
-import { Caller, Login } from '../parts/login.js'
+import { Card, Empty, Heading, Icon } from '../components/common.js'
+import { lacks, lacksAll } from '../components/permissions.js'
+import { Notes, Questions, say } from '../components/notifications.js'
+import { Caller, Login } from '../components/login.js'
 import { caller, get, stranger } from './api.js'
 import { html } from './html.js'
 import { jobtrackers, leadership, now, paused } from './live.js'
 import { asked, changed, go, here, isOwn, ownGroups, path, viewed } from './route.js'
-import { span } from './show.js'
-import { LANGUAGES, language, speak, speakAsReader, t } from './words.js'
+import { span } from './format.js'
+import { LANGUAGES, language, speak, speakAsReader, t } from './i18n.js'
 
 /** @type {[string, () => Promise<{default: any}>, string?][]} what begins so, its module, its part of the menu */
 const PAGES = [
-  ['/jobs/new', () => import('../pages/new.js'), '/jobs/new'],
-  ['/jobs/', () => import('../pages/job.js'), '/jobs'],
+  ['/jobs/new', () => import('../pages/job-form.js'), '/jobs/new'],
+  ['/jobs/', () => import('../pages/job-detail.js'), '/jobs'],
   ['/jobs', () => import('../pages/jobs.js')],
-  ['/groups', () => import('../pages/groups.js')],
+  ['/groups', () => import('../pages/node-groups.js')],
   ['/tasktrackers', () => import('../pages/tasktrackers.js')],
   ['/logs', () => import('../pages/logs.js')],
-  ['/monitor', () => import('../pages/monitor.js')],
+  ['/monitor', () => import('../pages/monitoring.js')],
   ['/feedback', () => import('../pages/feedback.js')],
   ['/alarms', () => import('../pages/alarms.js')],
   ['/audit', () => import('../pages/audit.js')],
@@ -263,6 +263,6 @@ pageOf(path.peek())?.[1]()
 meet()
 await speakAsReader()
 render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById('app')))
-import('../parts/bulk.js').then((bulk) => (progress.value = bulk.Progress), () => {})
+import('../components/bulk-actions.js').then((bulk) => (progress.value = bulk.Progress), () => {})
 // All pages are here before they are needed: their JobTracker may be gone by then.
 setTimeout(() => Promise.allSettled(PAGES.map(([, load]) => load())), 1500)

@@ -4,10 +4,10 @@ import { act, caller, get, segment } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, useLive } from '../app/live.js'
 import { asked, ask, changed } from '../app/route.js'
-import { t, term } from '../app/words.js'
-import { Card, Code, Empty, Filter, Heading, Table, Time, Trouble } from '../parts/basics.js'
-import { Button } from '../parts/button.js'
-import { confirm, perform } from '../parts/notes.js'
+import { t, term } from '../app/i18n.js'
+import { Card, Code, Empty, Filter, Heading, Table, Time, Trouble } from '../components/common.js'
+import { Button } from '../components/permissions.js'
+import { confirm, perform } from '../components/notifications.js'
 
 /** By how much they may; the last is what one gets who does not choose. */
 const ROLES = ['ADMIN', 'OPERATOR', 'SUBMITTER', 'TASKTRACKER', 'VIEWER']

@@ -3,11 +3,11 @@ import { act, read, segment } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked, changed } from '../app/route.js'
-import { inUnit, number } from '../app/show.js'
-import { said, t } from '../app/words.js'
-import { Card, Code, Empty, Heading, State, Table, Time, Trouble } from '../parts/basics.js'
-import { Button } from '../parts/button.js'
-import { byField, confirm, perform } from '../parts/notes.js'
+import { inUnit, number } from '../app/format.js'
+import { said, t } from '../app/i18n.js'
+import { Card, Code, Empty, Heading, State, Table, Time, Trouble } from '../components/common.js'
+import { Button } from '../components/permissions.js'
+import { byField, confirm, perform } from '../components/notifications.js'
 
 /** @param {string} rule @param {string} [subject] */
 async function silence(rule, subject = '') {

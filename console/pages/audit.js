@@ -3,9 +3,9 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked } from '../app/route.js'
-import { instant } from '../app/show.js'
-import { t, term } from '../app/words.js'
-import { Card, Empty, Filter, Heading, Pager, Table, Time, Trouble } from '../parts/basics.js'
+import { instant } from '../app/format.js'
+import { t, term } from '../app/i18n.js'
+import { Card, Empty, Filter, Heading, Pager, Table, Time, Trouble } from '../components/common.js'
 
 /** The words of the command line, by their nouns. */
 const NOUNS = ['job', 'group', 'tasktracker', 'feedback', 'alarm', 'auth', 'cluster', 'node', 'snapshot']

@@ -2,11 +2,11 @@
 import { act, get, read, segment } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
-import { bytes, inUnit, number, span, spanMs } from '../app/show.js'
-import { said, t, term } from '../app/words.js'
-import { Card, Facts, Heading, State, Table, Trouble } from '../parts/basics.js'
-import { Button } from '../parts/button.js'
-import { confirm, perform } from '../parts/notes.js'
+import { bytes, inUnit, number, span, spanMs } from '../app/format.js'
+import { said, t, term } from '../app/i18n.js'
+import { Card, Facts, Heading, State, Table, Trouble } from '../components/common.js'
+import { Button } from '../components/permissions.js'
+import { confirm, perform } from '../components/notifications.js'
 
 const MEMBERS = new Set(['LEADER', 'FOLLOWER', 'CANDIDATE', 'LEARNER'])
 

@@ -3,12 +3,12 @@ import { act, read, segment } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked, changed, isNarrow } from '../app/route.js'
-import { number } from '../app/show.js'
-import { t, term } from '../app/words.js'
-import { Card, Empty, Heading, OneGroup, Pager, State, Table, Tabs, Time, Trouble } from '../parts/basics.js'
-import { Button } from '../parts/button.js'
-import { confirm, explained, perform, say } from '../parts/notes.js'
-import { Targets } from '../parts/targets.js'
+import { number } from '../app/format.js'
+import { t, term } from '../app/i18n.js'
+import { Card, Empty, Heading, OneGroup, Pager, State, Table, Tabs, Time, Trouble } from '../components/common.js'
+import { Button } from '../components/permissions.js'
+import { confirm, explained, perform, say } from '../components/notifications.js'
+import { Targets } from '../components/bulk-targets.js'
 
 /** The API lists, and accepts, at most this many runs in one request. */
 const BATCH = 1000

@@ -4,16 +4,16 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked, changed, isNarrow } from '../app/route.js'
-import { instant, number } from '../app/show.js'
-import { t, term } from '../app/words.js'
-import { Card, Choice, Empty, Filter, GroupFilter, Heading, Icon, MoreFilters, Pager, State, Table, Tabs, Time, Trouble, useGroups } from '../parts/basics.js'
-import { Picked, select } from '../parts/bulk.js'
-import { count, counted } from '../parts/counts.js'
-import { download } from '../parts/export.js'
-import { lookFurther } from '../parts/further.js'
-import { explained, say } from '../parts/notes.js'
-import { Resolution } from '../parts/runs.js'
-import { Schedule, whyWaits } from '../parts/schedule.js'
+import { instant, number } from '../app/format.js'
+import { t, term } from '../app/i18n.js'
+import { Card, Choice, Empty, Filter, GroupFilter, Heading, Icon, MoreFilters, Pager, State, Table, Tabs, Time, Trouble, useGroups } from '../components/common.js'
+import { Picked, select } from '../components/bulk-actions.js'
+import { count, counted } from '../components/job-counts.js'
+import { download } from '../components/job-export.js'
+import { lookFurther } from '../components/continue-search.js'
+import { explained, say } from '../components/notifications.js'
+import { Resolution } from '../components/run-timeline.js'
+import { Schedule, whyWaits } from '../components/schedule.js'
 
 const QUEUES = ['WAITING', 'READY', 'EXECUTING', 'CRON', 'REPEAT', 'SUSPENDED', 'FINISHED', 'DEAD']
 /** In these a row is a run. */
@@ -33,7 +33,7 @@ const offers = (queue, name) => (name === 'state' ? !queue || queue === 'FINISHE
 /** @param {string} queue @param {string} name */
 const applied = (queue, name) => (offers(queue, name) ? asked(name) : '')
 
-/** The bulk actions of a tab. Tabs of runs have no Delete, which would remove the whole job. @param {string} queue @returns {import('../parts/acts.js').Name[]} */
+/** The bulk actions of a tab. Tabs of runs have no Delete, which would remove the whole job. @param {string} queue @returns {import('../components/job-actions.js').Name[]} */
 function actionsOf(queue) {
   if (queue === 'DEAD') return ['retry', 'dismiss']
   if (queue === 'FINISHED') return ['retry', 'trigger']

@@ -4,12 +4,12 @@ import { queryText, read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked, changed } from '../app/route.js'
-import { instant } from '../app/show.js'
-import { t, term } from '../app/words.js'
-import { Card, Empty, Filter, GroupFilter, Heading, MoreFilters, Pager, Trouble, useGroups } from '../parts/basics.js'
-import { lookFurther } from '../parts/further.js'
-import { Follow, Line } from '../parts/lines.js'
-import { explained, say } from '../parts/notes.js'
+import { instant } from '../app/format.js'
+import { t, term } from '../app/i18n.js'
+import { Card, Empty, Filter, GroupFilter, Heading, MoreFilters, Pager, Trouble, useGroups } from '../components/common.js'
+import { lookFurther } from '../components/continue-search.js'
+import { Follow, Line } from '../components/log-tail.js'
+import { explained, say } from '../components/notifications.js'
 
 const TYPES = ['RECEIVE', 'SENT', 'FINISHED', 'BIZ', 'FIXED_DEAD', 'RETURNED', 'RETRY', 'DEAD', 'SKIPPED', 'UPDATE', 'SUSPEND', 'RESUME', 'TRIGGER', 'TERMINATE', 'CANCEL', 'RESEND']
 

@@ -4,12 +4,12 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { leadership, now, useLive } from '../app/live.js'
 import { ask, asked, isNarrow } from '../app/route.js'
-import { short, span, spanMs } from '../app/show.js'
-import { t } from '../app/words.js'
-import { Card, Empty, Fill, Heading, OneGroup, State, Time, Trouble } from '../parts/basics.js'
-import { Chart, linesOf } from '../parts/chart.js'
-import { count, counted } from '../parts/counts.js'
-import { Schedule } from '../parts/schedule.js'
+import { short, span, spanMs } from '../app/format.js'
+import { t } from '../app/i18n.js'
+import { Card, Empty, Fill, Heading, OneGroup, State, Time, Trouble } from '../components/common.js'
+import { Chart, linesOf } from '../components/chart.js'
+import { count, counted } from '../components/job-counts.js'
+import { Schedule } from '../components/schedule.js'
 
 const LIVE_MS = 300_000
 const RANGES = /** @type {const} */ ({ live: LIVE_MS, hour: 3_600_000, day: 86_400_000 })
@@ -48,7 +48,7 @@ export default function Overview() {
   const { leader } = leadership.value
   const jobs = (/** @type {string} */ of) => `/jobs?${of}${node_group && `&group=${encodeURIComponent(node_group)}`}`
   const listed = (/** @type {string} */ queue) => (counts ? counted(counts[queue], data.groups, queue) : '–')
-  const tiles = /** @type {[import('../app/words.js').Word, string, string, string?][]} */ ([
+  const tiles = /** @type {[import('../app/i18n.js').Word, string, string, string?][]} */ ([
     ['count.executing', short(sum((c) => c.executing)), jobs('queue=EXECUTING')],
     ['count.ready', short(sum((c) => c.ready)), jobs('queue=READY'), oldest ? t('oldest', { span: span(oldest) }) : ''],
     ['count.waiting', listed('WAITING'), jobs('queue=WAITING')],

@@ -3,11 +3,11 @@ import { act, get, read, segment } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked } from '../app/route.js'
-import { bytes, instant, span, spanMs } from '../app/show.js'
-import { t, term } from '../app/words.js'
-import { Card, Code, Empty, Facts, Fill, Filter, GroupFilter, Heading, Pager, State, Table, Tabs, Time, Trouble, useGroups } from '../parts/basics.js'
-import { Button } from '../parts/button.js'
-import { byField, confirm, perform, reasonField } from '../parts/notes.js'
+import { bytes, instant, span, spanMs } from '../app/format.js'
+import { t, term } from '../app/i18n.js'
+import { Card, Code, Empty, Facts, Fill, Filter, GroupFilter, Heading, Pager, State, Table, Tabs, Time, Trouble, useGroups } from '../components/common.js'
+import { Button } from '../components/permissions.js'
+import { byField, confirm, perform, reasonField } from '../components/notifications.js'
 
 export default function TaskTrackers() {
   const tab = asked('tab')

@@ -33,13 +33,17 @@ macro_rules! files {
 /// Every file in `console/`. A test checks that the list is complete.
 pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "icon.svg" "index.html" "style.css"
-    "app/api.js" "app/html.js" "app/live.js" "app/main.js" "app/route.js" "app/show.js" "app/words.js"
-    "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js" "pages/groups.js" "pages/job.js"
-    "pages/jobs.js" "pages/logs.js" "pages/monitor.js" "pages/new.js" "pages/overview.js" "pages/tasktrackers.js"
-    "parts/acts.js" "parts/basics.js" "parts/builder.js" "parts/bulk.js" "parts/button.js" "parts/chart.js" "parts/counts.js"
-    "parts/draft.js" "parts/export.js" "parts/further.js" "parts/lines.js" "parts/login.js" "parts/notes.js" "parts/runs.js"
-    "parts/schedule.js" "parts/targets.js"
-    "vendor/README.md" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js" "vendor/signals-core.js" "vendor/signals.js"
+    "app/api.js" "app/format.js" "app/html.js" "app/i18n.js" "app/live.js" "app/main.js" "app/route.js"
+    "components/bulk-actions.js" "components/bulk-targets.js" "components/chart.js" "components/common.js"
+    "components/continue-search.js" "components/cron-builder.js" "components/job-actions.js"
+    "components/job-counts.js" "components/job-draft.js" "components/job-export.js" "components/log-tail.js"
+    "components/login.js" "components/notifications.js" "components/permissions.js"
+    "components/run-timeline.js" "components/schedule.js"
+    "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js"
+    "pages/job-detail.js" "pages/job-form.js" "pages/jobs.js" "pages/logs.js" "pages/monitoring.js"
+    "pages/node-groups.js" "pages/overview.js" "pages/tasktrackers.js"
+    "vendor/README.md" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js" "vendor/signals-core.js"
+    "vendor/signals.js"
     "words/en.js" "words/zh-said.js" "words/zh.js"
 };
 

@@ -156,7 +156,7 @@ const EVENING = '2090-03-25T22:00:00+01:00'
 const DAYS = { '2090-03-27T00:30:00+02:00': 'in 2 days', '2090-03-26T23:30:00+02:00': 'tomorrow', '2090-03-24T21:00:00+01:00': 'yesterday', '2090-03-23T23:00:00+01:00': '2 days ago' }
 
 story('"tomorrow" and "yesterday" are calendar days in the time zone of the browser', async ({ page }) => {
-  const script = await page.locator('script[src]').evaluate((main) => new URL('show.js', main.src).href)
+  const script = await page.locator('script[src]').evaluate((main) => new URL('format.js', main.src).href)
   const labels = await page.evaluate(async ([script, now, times]) => {
     const { relative } = await import(script)
     return times.map((time) => relative(Date.parse(time), Date.parse(now)))

@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks'
 import { caller, errorOf, PREFIX } from '../app/api.js'
 import { html } from '../app/html.js'
-import { t } from '../app/words.js'
+import { t } from '../app/i18n.js'
 
 /** @param {string} path @param {string} [body] */
 const send = (path, body) => fetch(PREFIX + path, { method: 'POST', body })

@@ -3,8 +3,8 @@ import { signal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { html } from '../app/html.js'
 import { acts } from '../app/live.js'
-import { refusal, t } from '../app/words.js'
-import { Icon } from './basics.js'
+import { refusal, t } from '../app/i18n.js'
+import { Icon } from './common.js'
 
 /** @typedef {{id: number, tone: 'good' | 'bad' | 'odd' | 'busy', text: any}} Note */
 

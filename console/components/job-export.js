@@ -1,8 +1,8 @@
 // Exports a job list as JSON Lines. Rows are copied as text, because JavaScript would round the numbers in payloads and results.
 import { ApiError, jobPath, readText } from '../app/api.js'
-import { exact, number } from '../app/show.js'
-import { t } from '../app/words.js'
-import { say } from './notes.js'
+import { exact, number } from '../app/format.js'
+import { t } from '../app/i18n.js'
+import { say } from './notifications.js'
 
 /** The same limit as for a selection. */
 const ROWS_MAX = 100_000

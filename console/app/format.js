@@ -1,5 +1,5 @@
 // How times, spans, amounts and payloads are written.
-import { language } from './words.js'
+import { language } from './i18n.js'
 
 const UNITS = /** @type {const} */ ([['day', 86_400_000], ['hour', 3_600_000], ['minute', 60_000], ['second', 1000]])
 

@@ -3,15 +3,15 @@ import { signal } from '@preact/signals'
 import { act, freshKey } from '../app/api.js'
 import { html } from '../app/html.js'
 import { acts } from '../app/live.js'
-import { number } from '../app/show.js'
-import { t } from '../app/words.js'
-import { HARM, OF_RUNS, refusal } from './acts.js'
-import { Copy } from './basics.js'
-import { Button } from './button.js'
-import { confirm, explained, reasonField, say } from './notes.js'
-import { JobTargets } from './targets.js'
+import { number } from '../app/format.js'
+import { t } from '../app/i18n.js'
+import { HARM, OF_RUNS, refusal } from './job-actions.js'
+import { Copy } from './common.js'
+import { Button } from './permissions.js'
+import { confirm, explained, reasonField, say } from './notifications.js'
+import { JobTargets } from './bulk-targets.js'
 
-/** @typedef {import('./acts.js').Name} Name */
+/** @typedef {import('./job-actions.js').Name} Name */
 /**
  * @typedef {{name: Name, reason: string, key: string, began: number, of: number, asked: number, refused: Record<string, string[]>, halted?: string}} Work
  * `asked` of all ids have their answer. `key` and that number name each step, so that none is done twice. `halted` says why it

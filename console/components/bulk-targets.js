@@ -3,9 +3,9 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked } from '../app/route.js'
-import { number } from '../app/show.js'
-import { t } from '../app/words.js'
-import { Copy } from './basics.js'
+import { number } from '../app/format.js'
+import { t } from '../app/i18n.js'
+import { Copy } from './common.js'
 import { Schedule } from './schedule.js'
 
 /** The dialog lists this many targets, which keeps the lookup to one short URL. The ids of all can be copied. */

@@ -1,9 +1,9 @@
 // When a job runs, in a few words, what an expression means, and why a job waits.
 import { get } from '../app/api.js'
 import { html } from '../app/html.js'
-import { dateTime, span, spanMs } from '../app/show.js'
-import { language, said, t } from '../app/words.js'
-import { Time } from './basics.js'
+import { dateTime, span, spanMs } from '../app/format.js'
+import { language, said, t } from '../app/i18n.js'
+import { Time } from './common.js'
 
 /** @param {{spec?: any}} props */
 export function Schedule({ spec = {} }) {

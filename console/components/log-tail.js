@@ -3,9 +3,9 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useStream } from '../app/live.js'
-import { clock, dateTime } from '../app/show.js'
-import { said, t, term } from '../app/words.js'
-import { explained } from './notes.js'
+import { clock, dateTime } from '../app/format.js'
+import { said, t, term } from '../app/i18n.js'
+import { explained } from './notifications.js'
 
 const KEPT = 1000
 const NOTHING = { loaded: /** @type {any[] | null} */ (null), heard: /** @type {any[]} */ ([]) }

@@ -4,8 +4,8 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, useLive } from '../app/live.js'
 import { ask, asked, changed, isNarrow, ownGroups } from '../app/route.js'
-import { dateTime, relative } from '../app/show.js'
-import { refusal, t, term } from '../app/words.js'
+import { dateTime, relative } from '../app/format.js'
+import { refusal, t, term } from '../app/i18n.js'
 
 const SHAPES = {
   overview: 'M4 13h6V4H4zM14 20h6V4h-6zM4 20h6v-3H4z',

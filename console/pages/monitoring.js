@@ -3,13 +3,13 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, useLive } from '../app/live.js'
 import { asked, changed, isNarrow } from '../app/route.js'
-import { clock, dateTime, inUnit } from '../app/show.js'
-import { t, term } from '../app/words.js'
-import { Card, Empty, Filter, GroupFilter, Heading, Table, Tabs, Trouble } from '../parts/basics.js'
-import { lacksAll } from '../parts/button.js'
-import { Chart, linesOf } from '../parts/chart.js'
+import { clock, dateTime, inUnit } from '../app/format.js'
+import { t, term } from '../app/i18n.js'
+import { Card, Empty, Filter, GroupFilter, Heading, Table, Tabs, Trouble } from '../components/common.js'
+import { lacksAll } from '../components/permissions.js'
+import { Chart, linesOf } from '../components/chart.js'
 
-/** @typedef {{title: import('../app/words.js').Word, names: Record<string, string>, bars?: boolean, unit?: string}} Plan what a chart shows: series and their colours */
+/** @typedef {{title: import('../app/i18n.js').Word, names: Record<string, string>, bars?: boolean, unit?: string}} Plan what a chart shows: series and their colours */
 
 /** @type {Record<string, Plan[]>} */
 const CHARTS = {

@@ -1,8 +1,8 @@
 // Series over time, drawn as SVG in the colours of the theme: bars for what adds up, lines for what stands.
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { html } from '../app/html.js'
-import { clock, dateTime, inUnit } from '../app/show.js'
-import { t } from '../app/words.js'
+import { clock, dateTime, inUnit } from '../app/format.js'
+import { t } from '../app/i18n.js'
 
 /** @typedef {{label: string, colour: string, points: [number, number][]}} Line `colour` is a class of the style sheet */
 

@@ -3,11 +3,11 @@ import { act, read, segment } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useLive } from '../app/live.js'
 import { asked } from '../app/route.js'
-import { number, span, spanMs } from '../app/show.js'
-import { t, term } from '../app/words.js'
-import { Card, Empty, Facts, Fill, Heading, OneGroup, Table, Time, Trouble } from '../parts/basics.js'
-import { Button } from '../parts/button.js'
-import { byField, confirm, perform, reasonField } from '../parts/notes.js'
+import { number, span, spanMs } from '../app/format.js'
+import { t, term } from '../app/i18n.js'
+import { Card, Empty, Facts, Fill, Heading, OneGroup, Table, Time, Trouble } from '../components/common.js'
+import { Button } from '../components/permissions.js'
+import { byField, confirm, perform, reasonField } from '../components/notifications.js'
 
 /** @param {{group: any}} props */
 function Hold({ group }) {

@@ -2,8 +2,8 @@
 import { caller } from '../app/api.js'
 import { html } from '../app/html.js'
 import { isNarrow } from '../app/route.js'
-import { t } from '../app/words.js'
-import { say } from './notes.js'
+import { t } from '../app/i18n.js'
+import { say } from './notifications.js'
 
 /** @typedef {'SUBMIT' | 'OPERATE' | 'ADMINISTER'} Right */
 

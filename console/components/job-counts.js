@@ -1,6 +1,6 @@
 // How many rows a list of jobs has, for tiles and tabs.
 import { read } from '../app/api.js'
-import { short } from '../app/show.js'
+import { short } from '../app/format.js'
 
 /** Rows that are counted one by one, each few seconds, where the cluster does not know how many there are. */
 const COUNTED_MAX = 100

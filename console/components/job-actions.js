@@ -2,10 +2,10 @@
 import { useRef } from 'preact/hooks'
 import { act, jobPath } from '../app/api.js'
 import { html } from '../app/html.js'
-import { t, term } from '../app/words.js'
-import { Icon } from './basics.js'
-import { Button } from './button.js'
-import { confirm, perform, reasonField } from './notes.js'
+import { t, term } from '../app/i18n.js'
+import { Icon } from './common.js'
+import { Button } from './permissions.js'
+import { confirm, perform, reasonField } from './notifications.js'
 
 /** @typedef {'suspend' | 'resume' | 'trigger' | 'retry' | 'dismiss' | 'terminate' | 'cancel' | 'delete'} Name */
 
@@ -30,7 +30,7 @@ export const told = (name, answer) => {
 
 /** Why one of many was refused. @param {Name} name @param {{outcome: string, message: string}} refused */
 export const refusal = (name, { outcome, message }) => {
-  const word = /** @type {import('../app/words.js').Word} */ (`did.${name}.${outcome}`)
+  const word = /** @type {import('../app/i18n.js').Word} */ (`did.${name}.${outcome}`)
   return t(word) === word ? message : t(word)
 }
 

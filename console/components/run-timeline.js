@@ -3,10 +3,10 @@ import { jobPath, queryText, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, useLive } from '../app/live.js'
 import { ask, asked } from '../app/route.js'
-import { clock, dateTime, exact, pretty, span } from '../app/show.js'
-import { t, term } from '../app/words.js'
-import { Act } from './acts.js'
-import { Code, Facts, Icon, State, Table, Time } from './basics.js'
+import { clock, dateTime, exact, pretty, span } from '../app/format.js'
+import { t, term } from '../app/i18n.js'
+import { Act } from './job-actions.js'
+import { Code, Facts, Icon, State, Table, Time } from './common.js'
 
 /** @param {any} attempt */
 const outcome = (attempt) =>

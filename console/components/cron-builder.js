@@ -1,6 +1,6 @@
 // Builds a cron expression by choices, and reads back those that choices can make.
 import { html } from '../app/html.js'
-import { language, t } from '../app/words.js'
+import { language, t } from '../app/i18n.js'
 
 const DAYS = ['MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT', 'SUN']
 const STEPS = [1, 2, 3, 5, 10, 15, 20, 30]

@@ -1,8 +1,8 @@
 // Each answer of a list has looked at a bounded number of rows: a rare match may be far down.
 import { read } from '../app/api.js'
 import { ask } from '../app/route.js'
-import { t } from '../app/words.js'
-import { say } from './notes.js'
+import { t } from '../app/i18n.js'
+import { say } from './notifications.js'
 
 /**
  * Goes on until there is a match, and opens its page.

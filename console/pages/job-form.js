@@ -4,14 +4,14 @@ import { act, jobPath, PREFIX, read, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { leadership, useLive } from '../app/live.js'
 import { asked, go, here, isNarrow, ownGroup, ownGroups } from '../app/route.js'
-import { refusal, t, term } from '../app/words.js'
-import { Card, Code, Heading, Trouble } from '../parts/basics.js'
-import { Builder } from '../parts/builder.js'
-import { Button } from '../parts/button.js'
-import { blank, changesOf, formOf, fresh, hasBytes, isStuck, jobOf, keep, recall, typed } from '../parts/draft.js'
-import { perform } from '../parts/notes.js'
-import { Instants, preview } from '../parts/schedule.js'
-import { payloadOf } from './job.js'
+import { refusal, t, term } from '../app/i18n.js'
+import { Card, Code, Heading, Trouble } from '../components/common.js'
+import { Builder } from '../components/cron-builder.js'
+import { Button } from '../components/permissions.js'
+import { blank, changesOf, formOf, fresh, hasBytes, isStuck, jobOf, keep, recall, typed } from '../components/job-draft.js'
+import { perform } from '../components/notifications.js'
+import { Instants, preview } from '../components/schedule.js'
+import { payloadOf } from './job-detail.js'
 
 const WHEN = /** @type {const} */ (['now', 'at', 'delay', 'cron', 'repeat'])
 const PRESETS = /** @type {const} */ ([['minute', '0 * * * * ?'], ['hour', '0 0 * * * ?'], ['night', '0 0 2 * * ?'], ['workday', '0 0 9 ? * MON-FRI'], ['month', '0 0 3 1 * ?']])
@@ -81,7 +81,7 @@ function Form({ view }) {
     return preview(cron, signal)
   }, [JSON.stringify(cron)], 0)
 
-  /** Another job than the one that was tried before, if one was. @param {import('../parts/draft.js').Draft} draft */
+  /** Another job than the one that was tried before, if one was. @param {import('../components/job-draft.js').Draft} draft */
   const change = (draft) => {
     const next = { typed: typed(first, draft), once: fresh() }
     set(draft)
