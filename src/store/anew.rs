@@ -1,7 +1,10 @@
-//! A cluster that begins with the tables of another one: restored from a copy of them, or recovered from one node's disk.
+//! Bootstraps a new cluster from the tables of an old one, either restored from a backup or recovered from
+//! one node's disk.
 //!
-//! It has one member and an id of its own, so that no node of the old cluster is let in, and terms above all of the old ones, so
-//! that clients and TaskTrackers which run on follow it. The log begins after the tables: whoever joins gets a snapshot first.
+//! The new cluster has a single member and a new cluster id, so that nodes of the old cluster are rejected.
+//! Its terms are higher than all old terms, so that clients and TaskTrackers that are still running accept
+//! the new leader. The Raft log starts after the restored state, so every node that joins receives a snapshot
+//! first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,10 +25,10 @@ use super::{RocksEngines, StateOptions, StoreError, open_intact, repair};
 use crate::domain::Timestamp;
 use crate::machine::{BaseError, IdFloor, Inventory, Machine, NoIdsLeft, RawRow};
 
-/// Far more terms than a cluster sees in its life.
+/// The margin added to the last known term. It is far more terms than a cluster goes through in its lifetime.
 const TERMS: u64 = 1_000_000;
 
-/// Why no cluster begins.
+/// An error while restoring or recovering a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum AnewError {
     #[error(transparent)]
@@ -36,17 +39,17 @@ pub enum AnewError {
     State(#[from] StateError),
     #[error(transparent)]
     Ids(#[from] NoIdsLeft),
-    #[error("the log's database cannot be opened: {0}")]
+    #[error("cannot open the Raft log database: {0}")]
     Engine(#[from] super::engine::EngineError),
-    #[error("the disk failed: {0}")]
+    #[error("disk I/O failed: {0}")]
     Io(#[from] io::Error),
-    #[error("the disk does not give back what was written to it")]
+    #[error("the rows read back from disk differ from the restored rows; check the disk")]
     Differs,
-    #[error("the node belongs to no cluster yet: start it, and run `raftsman cluster init`")]
+    #[error("this node has not joined a cluster yet; start it and run `raftsman cluster init`")]
     NoCluster,
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("too little of this node's data is readable ({0}): recover another node, or restore a snapshot")]
+    #[error("too little of this node's data is readable ({0}); recover another node, or restore a snapshot")]
     NothingLeft(String),
 }
 
@@ -56,21 +59,22 @@ impl From<BaseError> for AnewError {
     }
 }
 
-/// The cluster that begins.
+/// The identity of a newly bootstrapped cluster and of its only member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Begun {
     pub cluster_id: String,
     pub node_id: NodeId,
 }
 
-/// Rows in the order of their keys.
+/// Rows in key order.
 pub type RowsToRestore = Box<dyn Iterator<Item = Result<RawRow, BaseError>> + Send>;
 
-/// Fills an empty data directory with rows that are `expected` to amount to this, and lets `change` work on them, part by part
-/// until it says that nothing is left. `term` is the last one of the old cluster that is known.
+/// Loads `rows` into an empty data directory and verifies them against the `expected` inventory. Then calls
+/// `change` repeatedly, until it returns `false` to indicate that no work remains. `term` is the last known
+/// term of the old cluster.
 ///
 /// # Errors
-/// If the directory is not empty, or its disk fails. Then it is empty again.
+/// If the directory is not empty or its disk fails. Partially restored data is removed.
 pub async fn restore(
     dir: &Path,
     node: Node,
@@ -98,42 +102,44 @@ pub async fn restore(
     Ok(begun)
 }
 
-/// A stopped node, with what its own disk has.
+/// The storage of a stopped node, opened for offline inspection or recovery.
 #[derive(Debug)]
 pub struct StoppedNode {
     state: State,
     log: LogStore,
-    /// Set if `state` and `log` are what was readable of damaged files.
+    /// Set if `state` and `log` were salvaged from damaged files.
     salvage: Option<Salvage>,
-    /// Dropped last: it holds the lock.
+    /// Dropped last, because it holds the directory lock.
     data_dir: DataDir,
 }
 
-/// What a stopped node knows of its cluster.
+/// The cluster information found on a stopped node's disk.
 #[derive(Clone, Debug)]
 pub struct KnownCluster {
     pub cluster_id: String,
     pub node_id: NodeId,
     pub voters: BTreeMap<NodeId, Node>,
-    /// The last entry of its log.
+    /// The index of the node's last log entry.
     pub last_index: u64,
-    /// The time of the last entry that it has applied.
+    /// The timestamp of the last applied entry.
     pub time: Timestamp,
 }
 
 impl StoppedNode {
+    /// Opens the data directory of a stopped node.
+    ///
     /// # Errors
-    /// If there is none, if it runs, or if its disk is damaged.
+    /// If `dir` is not a data directory, the node is running, or its files are damaged.
     pub fn open(dir: &Path) -> Result<StoppedNode, AnewError> {
         let data_dir = DataDir::open_existing(dir)?;
         let (log, state) = open_stopped(&data_dir)?;
         Ok(StoppedNode { state, log, salvage: None, data_dir })
     }
 
-    /// Like [`StoppedNode::open`], but of a damaged node it gives what is still readable.
+    /// Like [`StoppedNode::open`], but salvages the readable data if files are damaged.
     ///
     /// # Errors
-    /// If there is no node, if it runs, or if the disk fails.
+    /// If `dir` is not a data directory, the node is running, or the disk fails.
     pub async fn open_or_salvage(dir: &Path) -> Result<StoppedNode, AnewError> {
         let data_dir = DataDir::open_existing(dir)?;
         let repair = match open_stopped(&data_dir) {
@@ -148,13 +154,15 @@ impl StoppedNode {
         Ok(StoppedNode { state, log, salvage: Some(salvage), data_dir })
     }
 
-    /// The damage, if this is only what was readable of the node.
+    /// Describes the damage, if the node's data had to be salvaged.
     pub fn damage(&self) -> Option<&str> {
         self.salvage.as_ref().map(|salvage| salvage.repair.reason.as_str())
     }
 
+    /// Reads the cluster id and the latest membership from the state and the log.
+    ///
     /// # Errors
-    /// If it never belonged to a cluster, or the disk fails.
+    /// If the node never joined a cluster, or the disk fails.
     pub fn cluster(&self) -> Result<KnownCluster, AnewError> {
         let (applied, mut members) = self.state.position()?;
         let end = self.end();
@@ -184,9 +192,11 @@ impl StoppedNode {
         })
     }
 
-    /// Makes it the only member of a new cluster that has all that this node has, whether a majority had it or not.
+    /// Makes this node the only member of a new cluster. The new cluster keeps all of the node's log entries,
+    /// committed or not.
     ///
-    /// It can be called again after a crash: from its first step on, the node is not let into the old cluster.
+    /// It is safe to call this again after a crash. The cluster id changes first, and from then on the old
+    /// cluster rejects the node.
     ///
     /// # Errors
     /// If the disk fails.
@@ -219,7 +229,8 @@ impl StoppedNode {
         Ok(begun)
     }
 
-    /// Applies what is surely committed, as a start would, and lets `look` at the tables.
+    /// Replays the entries that are known to be committed, as startup does, and passes the state machine to
+    /// the closure.
     ///
     /// # Errors
     /// If the disk fails.
@@ -229,7 +240,7 @@ impl StoppedNode {
         Ok(look(&self.state.machine().read()))
     }
 
-    /// The first and the last entry that the log has, if it has any.
+    /// Returns the indexes of the first and last log entries, or `None` if the log is empty.
     pub fn log_range(&self) -> Option<(u64, u64)> {
         let first = self.log.purged_log_id().map_or(0, |purged| purged.index + 1);
         self.log.last_log_id().map(|last| (first, last.index)).filter(|(first, last)| first <= last)
@@ -239,19 +250,20 @@ impl StoppedNode {
         &self.data_dir
     }
 
-    /// After the last entry of the log.
+    /// Returns the index after the last log entry.
     fn end(&self) -> u64 {
         self.log.last_log_id().map_or(0, |last| last.index + 1)
     }
 }
 
-/// Clients ignore a leader whose term is lower than one they have seen. Terms rise far more slowly than the index at which ids
-/// continue, so that index is also above the terms of every earlier cluster.
+/// Chooses the first term of the new cluster. Clients ignore a leader whose term is lower than one they have
+/// seen. Terms grow far more slowly than `first_index`, the index at which ids continue, so that index also
+/// exceeds the terms of every earlier cluster.
 fn first_term(last_known: u64, first_index: u64) -> u64 {
     if last_known < first_index { first_index } else { last_known + TERMS }
 }
 
-/// Lets consensus begin after these tables, with one member.
+/// Initializes Raft with a single member and a log that starts after the current state.
 async fn begin(
     state: &State,
     mut log: LogStore,
@@ -263,7 +275,7 @@ async fn begin(
     let applied = state.machine().read().applied_index();
     let last = log.last_log_id().map_or(0, |last| last.index);
     let at: LogId = log_id(term, applied.max(last) + 1);
-    // First: it must not vote in a term that is over.
+    // Save the vote first, so that the node can never vote in an earlier term.
     log.save_vote(&Vote::new(term, id)).await?;
     state.begin_at(at, &members).await?;
     log.purge(at).await?;
@@ -272,7 +284,8 @@ async fn begin(
 
 fn open_stopped(data_dir: &DataDir) -> Result<(LogStore, State), StoreError> {
     let (log, state) = open_intact(data_dir, &engines(), StateOptions::quiet(), LogStore::open_on)?;
-    // The log was synced when it was opened, and a new cluster's state goes beyond it.
+    // The log was synced when it was opened, and the state of a new cluster must be able to advance past its
+    // end.
     log.flushed_index().raise(u64::MAX);
     Ok((log, state))
 }
@@ -283,7 +296,7 @@ fn open_state(
     durable: &Arc<DurableIndex>,
     options: StateOptions,
 ) -> Result<State, StateError> {
-    // What is in the log was synced when it was opened.
+    // The whole log was synced when it was opened.
     let flushed = Arc::new(FlushedIndex::everything());
     State::open(dir, Arc::clone(engines), flushed, Arc::clone(durable), options)
 }
@@ -292,7 +305,8 @@ fn engines() -> Arc<dyn Engines> {
     Arc::new(RocksEngines)
 }
 
-/// A failure is told to whoever works on the directory, and ends no process.
+/// Returns a handler that logs a fatal error without aborting the process. The caller receives the error as a
+/// result.
 fn told() -> OnFatal {
     Arc::new(|why| tracing::error!(why, "the data directory cannot be used"))
 }

@@ -1,4 +1,4 @@
-//! The ways to work that blocks on a disk or takes long.
+//! Runs blocking or long work off the async runtime's worker threads, optionally at a lower CPU priority.
 
 use std::panic;
 use std::thread;
@@ -6,11 +6,11 @@ use std::thread;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinError;
 
-/// Runs what blocks beside the runtime's own threads. A runtime of one thread has none beside it, and in the simulation
-/// must have none: there it runs in place.
+/// Runs `work` on the runtime's blocking thread pool. On a single-threaded runtime it runs inline, because
+/// the simulation must not start other threads.
 ///
 /// # Errors
-/// If it panicked on a thread of its own.
+/// If `work` panicked on a pool thread.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => Ok(work()),
@@ -18,7 +18,8 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     }
 }
 
-/// The same for what cannot leave its thread: other tasks go on on another one. Worth its while from a millisecond on.
+/// Runs blocking work that cannot move to another thread, while the runtime moves its other tasks to another
+/// worker. The overhead pays off for work that takes a millisecond or more.
 pub fn blocking_in_place<T>(work: impl FnOnce() -> T) -> T {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => work(),
@@ -26,28 +27,30 @@ pub fn blocking_in_place<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
-/// For work that somebody waits for: on a processor that all want, whoever answers a submit goes first. Beside other programs that
-/// want it too, 10 left a reader next to nothing.
+/// The nice value for work that a caller is waiting for. Under CPU contention, threads that handle
+/// submissions go first. A value of 10 starved readers when other programs also competed for the CPU.
 const GIVING_WAY_NICE: i32 = 5;
-/// For work that has seconds to be done in: a tenth of a processor that another thread wants too.
+/// The nice value for work that may take seconds. It gets a tenth of a core that a normal thread also wants.
 const UNHURRIED_NICE: i32 = 10;
 
-/// Lets this thread go last on a processor that others want too. It must hold nothing that they wait for.
+/// Lowers the CPU priority of the current thread. The thread must not hold locks that higher-priority threads
+/// wait for.
 pub(super) fn give_way() {
     lower_priority(GIVING_WAY_NICE);
 }
 
-/// Of this thread only, as Linux takes it, and of those that it starts. Without privileges there is no way back.
+/// Sets the nice value. On Linux it applies only to the current thread and to threads that it spawns. An
+/// unprivileged process cannot raise the priority again.
 fn lower_priority(nice: i32) {
     if let Err(error) = rustix::process::setpriority_process(None, nice) {
-        tracing::debug!(%error, "a thread keeps its priority");
+        tracing::debug!(%error, "failed to lower the thread priority");
     }
 }
 
-/// A thread of its own that [gives way](give_way), for what reads for minutes.
+/// Spawns a detached low-priority thread, for reads that take minutes.
 ///
 /// # Errors
-/// If there is no thread to be had.
+/// If the thread cannot be spawned.
 pub fn thread_giving_way(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
     let thread = thread::Builder::new().name(name.into()).spawn(|| {
         give_way();
@@ -56,7 +59,8 @@ pub fn thread_giving_way(name: &str, work: impl FnOnce() + Send + 'static) -> st
     thread.map(drop)
 }
 
-/// The same for what reads much: on a thread of its own that [gives way](give_way).
+/// Runs a large read on a dedicated low-priority thread and waits for its result. On a single-threaded
+/// runtime it runs inline.
 pub fn giving_way<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
         return work();
@@ -64,7 +68,7 @@ pub fn giving_way<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     blocking_in_place(|| on_own_thread("read", GIVING_WAY_NICE, work))
 }
 
-/// Waits for work that is done on what others leave of the processors.
+/// Runs `work` on a dedicated thread at the lowest priority used here, and waits for its result.
 pub(super) fn unhurried<T: Send>(name: &str, work: impl FnOnce() -> T + Send) -> T {
     on_own_thread(name, UNHURRIED_NICE, work)
 }
@@ -81,8 +85,8 @@ fn on_own_thread<T: Send>(name: &str, nice: i32, work: impl FnOnce() -> T + Send
     match (done, work) {
         (Some(Ok(Some(done))), _) => done,
         (Some(Err(panicked)), _) => panic::resume_unwind(panicked),
-        // There was no thread to be had.
+        // The thread could not be spawned, so run the work inline.
         (_, Some(work)) => work(),
-        (_, None) => unreachable!("whoever takes the work does it"),
+        (_, None) => unreachable!("the thread that took the work returns its result"),
     }
 }

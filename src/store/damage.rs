@@ -1,7 +1,8 @@
 //! Detects damaged files in a data directory. `docs/decisions/disk-damage.md` has the design.
 //!
-//! A start verifies the log, the state and the snapshot completely. Damage that is found while the node runs ends the process,
-//! and the next start deals with it. This module only detects; `repair` decides what a start does about it.
+//! Startup verifies the log, the state and the snapshot completely. Damage that is found while the node runs
+//! aborts the process, and the next startup handles it. This module only detects damage; `repair` decides how
+//! to handle it.
 
 use std::fs;
 use std::io;
@@ -16,14 +17,15 @@ use super::state::{State, StateError};
 use super::{StoreError, files};
 use crate::machine::{Base, BaseError};
 
-/// A file in `log/` or `state/` with the error that a running node found there. A compaction also reads obsolete blocks, which a
-/// start does not verify; without this file the node would start and fail on them again and again.
+/// The name of a marker file in `log/` or `state/` that holds the corruption error found by a running node.
+/// Compaction also reads obsolete blocks, which startup does not verify. Without the marker, the node would
+/// restart and fail on those blocks repeatedly.
 pub(super) const MARKER: &str = "DAMAGED";
 
 /// RocksDB's status for a failed checksum, or a file of the wrong size.
 const CORRUPTION: &str = "Corruption: ";
-/// How RocksDB reports other missing or unintelligible files. A full disk, a denied access or a lack of file descriptors is no
-/// damage, and must not make a node give up its log.
+/// RocksDB's statuses for other missing or unparsable files. A full disk, a permission error or running out
+/// of file descriptors is not damage, and must not make a node discard its log.
 const UNUSABLE_FILE: [&str; 4] =
     ["No such file or directory", "NotFound: ", "Not implemented: ", "Invalid argument: "];
 
@@ -72,8 +74,8 @@ pub(super) fn reports_corruption(message: &str) -> bool {
     message.contains(CORRUPTION)
 }
 
-/// Checks that the log has everything that it had synced. It opens the database read-only, because a normal open deletes what
-/// follows a broken record.
+/// Checks that the log still contains everything that was synced. The database is opened read-only, because a
+/// normal open discards everything after a broken WAL record.
 pub(super) fn check_log(data_dir: &DataDir, engines: &dyn Engines) -> Result<(), StoreError> {
     let dir = data_dir.log_dir();
     check_marker(&dir)?;
@@ -85,7 +87,7 @@ pub(super) fn check_log(data_dir: &DataDir, engines: &dyn Engines) -> Result<(),
         Ok(Some(synced)) if synced != Synced::default() => Ok(log::check(engines.read_log(&dir)?, synced)?),
         Ok(_) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            data_dir.note_damage("the log's sync record is damaged; a start writes it again".into());
+            data_dir.note_damage("the log's sync record is damaged; it is rewritten at startup".into());
             Ok(())
         }
         Err(error) => Err(LogError::Record(error).into()),
@@ -96,7 +98,7 @@ pub(super) fn check_log(data_dir: &DataDir, engines: &dyn Engines) -> Result<(),
 pub(super) fn check_state(data_dir: &DataDir, state: &State, log: &LogStore) -> Result<(), StoreError> {
     check_marker(&data_dir.state_dir())?;
     if let Some(problem) = state.dropped_snapshot() {
-        data_dir.note_damage(format!("the snapshot was damaged and is dropped: {problem}"));
+        data_dir.note_damage(format!("discarded a damaged snapshot: {problem}"));
     }
     state.verify()?;
     let (applied, _) = state.position().map_err(StateError::from)?;
@@ -118,7 +120,7 @@ pub(super) fn marking(dir: &Path, on_fatal: &OnFatal) -> OnFatal {
         if reports_corruption(why)
             && let Err(error) = files::replace_file(&marker, why.as_bytes())
         {
-            tracing::error!(%error, "the damage could not be recorded for the next start");
+            tracing::error!(%error, "failed to write the damage marker for the next startup");
         }
         on_fatal(why);
     })

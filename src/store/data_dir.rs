@@ -1,4 +1,4 @@
-//! A JobTracker's data directory: whose it is, that one process uses it, and how full its disk is.
+//! A JobTracker's data directory: its node and cluster identity, its exclusive lock and its free disk space.
 //!
 //! ```text
 //! node.json   format, node id, cluster id
@@ -9,11 +9,11 @@
 //! state/      the tables and their snapshots
 //! damaged/    the former log/ and state/, during a repair
 //! ```
-//! The node id is random and made with the directory: a wiped directory is a new node, which has no vote and no history,
-//! so that a node that forgot its votes cannot vote twice.
+//! The node id is generated randomly when the directory is created. A wiped directory is therefore a new node
+//! without a vote or a log, so a node that lost its votes cannot vote twice in a term.
 //!
-//! The format is the cluster's feature level ([`crate::machine::level`]): an older release refuses a directory of a level that it
-//! does not know, and says so, instead of making of the log what the others do not.
+//! The format is the cluster's feature level ([`crate::machine::level`]). An older release rejects a
+//! directory with an unknown level, because it could apply the log differently from the other nodes.
 
 use std::fs;
 use std::io;
@@ -30,12 +30,12 @@ use super::types::NodeId;
 use crate::machine::level::{FIRST, NEWEST};
 use crate::process::{DirectoryLock, private};
 
-/// Ids stay below this, so that readers of JSON who take numbers for floats see them right.
+/// Node ids stay below this bound, so that JSON parsers that read numbers as floats do not lose precision.
 const NODE_ID_END: u64 = 1 << 53;
-/// What a file system may put into an empty directory.
+/// Names that are ignored when checking whether a directory is empty.
 const NOT_OURS: [&str; 2] = ["lost+found", "LOCK"];
 
-/// What may remain of a wiped directory, or of a crash while the first node.json was written.
+/// Files that may remain in a wiped directory, or after a crash while the first node.json was written.
 const LEFTOVERS: [&str; 4] = [COPY, "node.tmp", SYNCED, "synced.tmp"];
 
 const SYNCED: &str = "synced";
@@ -43,28 +43,29 @@ const DAMAGED: &str = "damaged";
 const LOG: &str = "log";
 const STATE: &str = "state";
 
-/// Why a directory cannot be used.
+/// An error while opening or updating a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
     #[error("{path}: {error}", path = path.display())]
     Io { path: PathBuf, error: io::Error },
     #[error("another process uses {}", .0.display())]
     Locked(PathBuf),
-    #[error("{} holds files but no node.json, so it is not a data directory; give an empty one", .0.display())]
+    #[error("{} contains files but no node.json, so it is not a data directory; use an empty directory", .0.display())]
     Foreign(PathBuf),
-    #[error("node.json cannot be read: {0}")]
+    #[error("cannot read node.json: {0}")]
     Unreadable(String),
-    #[error("the directory has format {is}; this release reads up to {NEWEST}: use the newer release")]
+    #[error("the data directory has format {is}, but this release supports formats up to {NEWEST}; use \
+     a newer release")]
     Newer { is: u32 },
     #[error("the directory belongs to cluster {is}, not to {wanted}")]
     OtherCluster { is: String, wanted: String },
-    #[error("{} is a JobTracker's data directory already; give an empty one", .0.display())]
+    #[error("{} is already a JobTracker data directory; use an empty directory", .0.display())]
     Used(PathBuf),
-    #[error("{} is no JobTracker's data directory: it has no node.json", .0.display())]
+    #[error("{} is not a JobTracker data directory: it has no node.json", .0.display())]
     NoNode(PathBuf),
 }
 
-/// A data directory in use; dropping it lets another process in.
+/// An open, locked data directory. Dropping it releases the lock.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
@@ -73,10 +74,11 @@ pub struct DataDir {
     _lock: DirectoryLock,
 }
 
-/// Writes down the feature level before anything of it is: called with each one that the state reaches.
+/// Persists a feature level before any data of that level is written. It is called for each level that the
+/// state reaches.
 pub type OnLevel = Arc<dyn Fn(u32) -> io::Result<()> + Send + Sync>;
 
-/// How much of a disk is left for us.
+/// The available and total space of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskSpace {
     pub free_bytes: u64,
@@ -84,10 +86,11 @@ pub struct DiskSpace {
 }
 
 impl DataDir {
-    /// Takes the directory into use, and makes it if it is not there.
+    /// Opens and locks the directory, and creates it if it does not exist.
     ///
     /// # Errors
-    /// If another process uses it, if it is something else, or was written by a newer release.
+    /// If another process holds the lock, the directory contains unrelated files, or a newer release wrote
+    /// it.
     pub fn open(path: &Path) -> Result<DataDir, DataDirError> {
         private::create_directory(path).map_err(at(path))?;
         let lock = DirectoryLock::take(&path.join("LOCK")).map_err(at(path))?;
@@ -98,15 +101,15 @@ impl DataDir {
         let node = Arc::new(Mutex::new(node));
         let opened = DataDir { path: path.to_owned(), node, damage_found: Mutex::default(), _lock: lock };
         if let Some(damage) = damage {
-            opened.note_damage(format!("{damage}; it is restored from {COPY}"));
+            opened.note_damage(format!("{damage}; restored it from {COPY}"));
         }
         Ok(opened)
     }
 
-    /// The same for one that must be there.
+    /// Like [`DataDir::open`], but requires an existing data directory.
     ///
     /// # Errors
-    /// Likewise, and if it is not there.
+    /// As for [`DataDir::open`], and if `path` is not a data directory.
     pub fn open_existing(path: &Path) -> Result<DataDir, DataDirError> {
         if path.join(NODE).exists() || path.join(COPY).exists() && has_data(path) {
             DataDir::open(path)
@@ -120,7 +123,7 @@ impl DataDir {
     }
 
     pub fn node_id(&self) -> NodeId {
-        self.node.lock().node_id.parse().expect("it was checked when it was read")
+        self.node.lock().node_id.parse().expect("the node id was validated when node.json was read")
     }
 
     /// `None` until the cluster was initialised or joined.
@@ -128,10 +131,10 @@ impl DataDir {
         self.node.lock().cluster_id.clone()
     }
 
-    /// Makes the directory the cluster's, once and for all.
+    /// Records durably that this node belongs to the given cluster.
     ///
     /// # Errors
-    /// If it belongs to another cluster, or cannot be written.
+    /// If the node already belongs to another cluster, or node.json cannot be written.
     pub fn join_cluster(&mut self, cluster_id: &str) -> Result<(), DataDirError> {
         let mut node = self.node.lock();
         match &node.cluster_id {
@@ -144,17 +147,18 @@ impl DataDir {
         }
     }
 
-    /// Gives the directory to a new cluster: the old one has no part in it any more.
+    /// Replaces the cluster id, which permanently detaches the node from its old cluster.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// If node.json cannot be written.
     pub fn leave_for(&mut self, cluster_id: &str) -> Result<(), DataDirError> {
         let mut node = self.node.lock();
         node.cluster_id = Some(cluster_id.to_owned());
         node.write(&self.path)
     }
 
-    /// Makes the directory one of the cluster's feature level, so that an older release refuses it.
+    /// Returns a callback that raises the directory's format to the cluster's feature level, so that older
+    /// releases reject it.
     pub fn on_level(&self) -> OnLevel {
         let (path, node) = (self.path.clone(), Arc::clone(&self.node));
         Arc::new(move |level| {
@@ -194,7 +198,7 @@ impl DataDir {
         self.node.lock().repair.clone()
     }
 
-    /// Records durably that the node must count in no quorum.
+    /// Records durably that the node is under repair and must not count in any quorum.
     #[cfg(feature = "server")]
     pub(super) fn begin_repair(&self, repair: Repair) -> Result<(), DataDirError> {
         self.set_repair(Some(repair))
@@ -218,7 +222,8 @@ impl DataDir {
         Ok(())
     }
 
-    /// Moves the log and the state to `damaged/`. If they are there already, it removes what an interrupted repair has written.
+    /// Moves the log and the state to `damaged/`. If they were already moved, removes the files written by an
+    /// interrupted repair.
     #[cfg(feature = "server")]
     pub(super) fn set_damaged_files_aside(&self) -> Result<(), DataDirError> {
         let aside = self.path.join(DAMAGED);
@@ -236,7 +241,7 @@ impl DataDir {
         set_aside().map_err(at(&aside))
     }
 
-    /// Removes what a crash at the end of an earlier repair has left.
+    /// Removes a `damaged/` directory left by a crash at the end of an earlier repair.
     #[cfg(feature = "server")]
     pub(super) fn remove_damaged_files(&self) -> Result<(), DataDirError> {
         let aside = self.path.join(DAMAGED);
@@ -253,8 +258,10 @@ impl DataDir {
         (find(LOG), find(STATE))
     }
 
+    /// Returns the available and total space of the directory's file system.
+    ///
     /// # Errors
-    /// If the file system does not tell.
+    /// If `statvfs` fails.
     pub fn disk_space(&self) -> io::Result<DiskSpace> {
         let stat = statvfs(&self.path)?;
         Ok(DiskSpace {
@@ -264,8 +271,8 @@ impl DataDir {
     }
 }
 
-/// A data directory that is being filled: without its node.json nobody takes it for one. It is emptied again unless it is
-/// [finished](UnfinishedDir::finish).
+/// A data directory that is being restored. It has no node.json yet, so it cannot be mistaken for a valid
+/// one. Dropping it removes the log and the state, unless [`UnfinishedDir::finish`] was called.
 #[derive(Debug)]
 pub struct UnfinishedDir {
     path: PathBuf,
@@ -275,8 +282,10 @@ pub struct UnfinishedDir {
 }
 
 impl UnfinishedDir {
+    /// Creates the directory if necessary and locks it.
+    ///
     /// # Errors
-    /// If the directory is used, or holds anything.
+    /// If another process holds the lock, or the directory is not empty.
     pub fn begin(path: &Path) -> Result<UnfinishedDir, DataDirError> {
         private::create_directory(path).map_err(at(path))?;
         let lock = DirectoryLock::take(&path.join("LOCK")).map_err(at(path))?;
@@ -290,7 +299,7 @@ impl UnfinishedDir {
     }
 
     pub fn node_id(&self) -> NodeId {
-        self.node.node_id.parse().expect("it was made of a number")
+        self.node.node_id.parse().expect("the node id was formatted from a number")
     }
 
     pub fn log_dir(&self) -> PathBuf {
@@ -301,10 +310,10 @@ impl UnfinishedDir {
         self.path.join(STATE)
     }
 
-    /// Makes it the data directory of a member of this cluster.
+    /// Writes node.json, which makes this a valid data directory of the given cluster.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// If node.json cannot be written.
     pub fn finish(mut self, cluster_id: &str, level: u32) -> Result<(), DataDirError> {
         (self.node.cluster_id, self.node.format) = (Some(cluster_id.to_owned()), level);
         self.node.write(&self.path)?;
@@ -323,7 +332,7 @@ impl Drop for UnfinishedDir {
 }
 
 impl DiskSpace {
-    /// Whole percents, rounded down; a disk without a size is full.
+    /// Returns the free space in percent, rounded down. A disk of size zero counts as full.
     pub fn free_percent(self) -> u64 {
         (u128::from(self.free_bytes) * 100).checked_div(u128::from(self.total_bytes)).unwrap_or(0) as u64
     }
@@ -353,7 +362,7 @@ fn has_data(path: &Path) -> bool {
     [LOG, STATE, DAMAGED].iter().any(|name| path.join(name).exists())
 }
 
-/// A node for a directory that holds nothing.
+/// Generates a node identity for an empty directory, and removes leftover files.
 fn new_node(path: &Path) -> Result<NodeFile, DataDirError> {
     let names = files::names(path).map_err(at(path))?;
     if names.iter().any(|name| !NOT_OURS.contains(&name.as_str()) && !LEFTOVERS.contains(&name.as_str())) {
@@ -410,11 +419,11 @@ mod tests {
             node["format"].clone()
         };
         let opened = DataDir::open(dir.path()).unwrap();
-        assert_eq!(format(), 1, "the first release opens it");
+        assert_eq!(format(), 1, "the first release must be able to open the directory");
         opened.on_level()(2).unwrap();
         assert_eq!(format(), 2);
         opened.on_level()(1).unwrap();
-        assert_eq!(format(), 2, "a level never falls");
+        assert_eq!(format(), 2, "the level must never decrease");
         drop(opened);
         DataDir::open(dir.path()).unwrap();
     }

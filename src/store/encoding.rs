@@ -1,8 +1,9 @@
-//! openraft's types as bytes, for the log, the state's marks, snapshots and the wire between JobTrackers.
+//! The binary encoding of openraft's types, used by the log, the state's Raft metadata, snapshots and the
+//! peer protocol.
 //!
-//! Plain numbers in big endian, strings with their length, a version byte before everything that may grow. Positions and
-//! kinds never move; golden bytes in the tests hold this to its word. What an entry proposes is the machine's own
-//! encoding and is only carried here.
+//! Integers are big-endian, strings are length-prefixed, and every top-level value starts with a version
+//! byte. Field positions and entry kinds never change, which the golden-byte tests enforce. A proposal is
+//! encoded by the state machine's codec and is embedded here unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,38 +18,38 @@ use crate::machine::codec::CodecError;
 
 type LeaderId = openraft::alias::LeaderIdOf<Types>;
 
-/// The format of all shapes here.
+/// The format version of all encodings in this module.
 const VERSION: u8 = 1;
-/// A joint membership has two configurations; openraft never makes more than a few.
+/// A joint membership has two configurations, and openraft never creates more than a few.
 const CONFIGS_MAX: usize = 16;
-/// Far above any sensible cluster; it bounds what a corrupt length may allocate.
+/// Far above any realistic cluster size. It bounds the allocation that a corrupt length can cause.
 const NODES_MAX: usize = 1024;
 
-/// The stored kinds of an entry.
+/// The stored tags of the entry kinds.
 mod kind {
     pub(super) const BLANK: u8 = 0;
     pub(super) const PROPOSAL: u8 = 1;
     pub(super) const MEMBERSHIP: u8 = 2;
 }
 
-/// Bytes that are not what they should be.
+/// An error while decoding or validating stored Raft data.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodingError {
-    #[error("the bytes end before {0}")]
+    #[error("unexpected end of data while reading {0}")]
     Truncated(&'static str),
-    #[error("version {0} is not known; it was written by a newer release")]
+    #[error("unknown encoding version {0}; the data was written by a newer release")]
     Version(u8),
-    #[error("{what} has no meaning {value}")]
+    #[error("invalid value {value} for {what}")]
     Meaning { what: &'static str, value: u64 },
-    #[error("{what} is {is}; at most {max}")]
+    #[error("{what} is {is}, which exceeds the limit of {max}")]
     TooLarge { what: &'static str, is: usize, max: usize },
-    #[error("{0} is not UTF-8")]
+    #[error("{0} is not valid UTF-8")]
     Text(&'static str),
-    #[error("the membership is wrong: {0}")]
+    #[error("invalid membership: {0}")]
     Membership(String),
-    #[error("{0} bytes are left over")]
+    #[error("{0} unexpected trailing bytes")]
     Trailing(usize),
-    #[error("the proposal cannot be read: {0}")]
+    #[error("cannot decode the proposal: {0}")]
     Proposal(#[from] CodecError),
 }
 
@@ -57,7 +58,7 @@ pub fn encode_log_id(id: &LogId) -> Bytes {
 }
 
 /// # Errors
-/// If the bytes are not exactly one log id that this version knows.
+/// If the bytes are not exactly one log id in a supported format.
 pub fn decode_log_id(bytes: Bytes) -> Result<LogId, EncodingError> {
     decode(bytes, take_log_id)
 }
@@ -71,11 +72,11 @@ pub fn encode_vote(vote: &Vote) -> Bytes {
 }
 
 /// # Errors
-/// If the bytes are not exactly one vote that this version knows.
+/// If the bytes are not exactly one vote in a supported format.
 pub fn decode_vote(bytes: Bytes) -> Result<Vote, EncodingError> {
     decode(bytes, |bytes| {
         let leader_id = LeaderId::new(take_u64(bytes, "a term")?, take_u64(bytes, "a node id")?);
-        Ok(Vote { leader_id, committed: take_flag(bytes, "whether a vote is committed")? })
+        Ok(Vote { leader_id, committed: take_flag(bytes, "a vote's committed flag")? })
     })
 }
 
@@ -84,15 +85,15 @@ pub fn encode_membership(membership: &Membership) -> Bytes {
 }
 
 /// # Errors
-/// If the bytes are not exactly one membership that this version knows.
+/// If the bytes are not exactly one membership in a supported format.
 pub fn decode_membership(bytes: Bytes) -> Result<Membership, EncodingError> {
     decode(bytes, take_membership)
 }
 
-/// Whether a membership that came from elsewhere can be stored, and read back.
+/// Checks that a membership from an external source can be stored and decoded again.
 ///
 /// # Errors
-/// If it has more than is ever read back.
+/// If it exceeds one of the decoder's limits.
 pub fn check_membership(membership: &Membership) -> Result<(), EncodingError> {
     let configs = membership.get_joint_config();
     at_most("the number of configurations", configs.len(), CONFIGS_MAX)?;
@@ -110,7 +111,7 @@ pub fn encode_stored_membership(stored: &StoredMembership) -> Bytes {
 }
 
 /// # Errors
-/// If the bytes are not exactly one stored membership that this version knows.
+/// If the bytes are not exactly one stored membership in a supported format.
 pub fn decode_stored_membership(bytes: Bytes) -> Result<StoredMembership, EncodingError> {
     decode(bytes, take_stored_membership)
 }
@@ -123,7 +124,7 @@ pub fn encode_snapshot_meta(meta: &SnapshotMeta) -> Bytes {
 }
 
 /// # Errors
-/// If the bytes are not exactly one description of a snapshot that this version knows.
+/// If the bytes are not exactly one snapshot metadata record in a supported format.
 pub fn decode_snapshot_meta(bytes: Bytes) -> Result<SnapshotMeta, EncodingError> {
     decode(bytes, |bytes| {
         let last_log_id = take_optional_log_id(bytes)?;
@@ -131,7 +132,7 @@ pub fn decode_snapshot_meta(bytes: Bytes) -> Result<SnapshotMeta, EncodingError>
     })
 }
 
-/// An entry as log and wire carry it. The proposal's bytes are copied once, into the record.
+/// Encodes a log entry. The proposal's bytes are copied once, into the result.
 pub fn encode_entry(entry: &Entry) -> Bytes {
     let proposal = match &entry.payload {
         Payload::Normal(proposal) => proposal.bytes().len(),
@@ -154,13 +155,13 @@ pub fn encode_entry(entry: &Entry) -> Bytes {
     out.freeze()
 }
 
-/// Version, term, index, kind: what comes before an entry's own bytes.
+/// The size of the header before an entry's payload: version, term, index and kind.
 pub const ENTRY_HEADER_BYTES: usize = 1 + 16 + 1;
 
-/// The proposal shares `bytes`.
+/// Decodes a log entry. The proposal shares `bytes` instead of copying them.
 ///
 /// # Errors
-/// If the bytes are not exactly one entry that this version knows.
+/// If the bytes are not exactly one entry in a supported format.
 pub fn decode_entry(bytes: Bytes) -> Result<Entry, EncodingError> {
     decode(bytes, |bytes| {
         let log_id = take_log_id(bytes)?;
@@ -177,7 +178,7 @@ pub fn decode_entry(bytes: Bytes) -> Result<Entry, EncodingError> {
 /// The log id of an encoded entry, without decoding the rest.
 ///
 /// # Errors
-/// If the bytes do not begin as an entry does.
+/// If the bytes do not start with a valid version and log id.
 pub fn peek_entry_log_id(bytes: &[u8]) -> Result<LogId, EncodingError> {
     let mut head =
         Bytes::copy_from_slice(bytes.get(..17).ok_or(EncodingError::Truncated("an entry's log id"))?);
@@ -225,7 +226,7 @@ fn put_optional_log_id(out: &mut BytesMut, id: Option<&LogId>) {
 }
 
 fn take_optional_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, EncodingError> {
-    if take_flag(bytes, "whether there is a log id")? { take_log_id(bytes).map(Some) } else { Ok(None) }
+    if take_flag(bytes, "a log id's presence flag")? { take_log_id(bytes).map(Some) } else { Ok(None) }
 }
 
 fn put_membership(out: &mut BytesMut, membership: &Membership) {
@@ -383,7 +384,7 @@ mod tests {
         let entry = Entry { log_id: log_id(5, 258), payload: Payload::Membership(joint_membership()) };
         let bytes = encode_entry(&entry);
         for length in 0..bytes.len() {
-            assert!(decode_entry(bytes.slice(..length)).is_err(), "{length} bytes are not an entry");
+            assert!(decode_entry(bytes.slice(..length)).is_err(), "an entry truncated to {length} bytes must be rejected");
         }
         let mut longer = BytesMut::from(&bytes[..]);
         longer.put_u8(0);

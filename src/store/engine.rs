@@ -1,7 +1,8 @@
-//! What the store asks of a disk: two small databases, one for the log and one for the state, and whose threads wait for it.
+//! The storage engine traits: one key-value database for the Raft log and one for the state.
 //!
-//! Everything above is the same code on RocksDB and on the simulation's disk in memory: checksums, holes, write-behind
-//! layers, the order of sync and acknowledgement, snapshots.
+//! RocksDB and the simulation's in-memory disk both implement them. All code above these traits is shared,
+//! including checksums, gap detection, write buffers, snapshots, and the ordering of fsync and
+//! acknowledgement.
 
 use std::fmt;
 use std::ops::Add;
@@ -13,19 +14,19 @@ use futures_util::future::BoxFuture;
 
 use crate::machine::{Base, BaseError, Layer, RawRow};
 
-/// Why the log's database failed; the node stops.
+/// A failure of the log database. It stops the node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct EngineError(pub String);
 
-/// What a database uses of memory and disk.
+/// The memory and disk usage of a database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {
     pub memtable_bytes: u64,
     pub block_cache_bytes: u64,
-    /// Its files.
+    /// The total size of the SST and blob files.
     pub sst_bytes: u64,
-    /// What it has still to compact.
+    /// The estimated number of bytes that are waiting for compaction.
     pub pending_compaction_bytes: u64,
 }
 
@@ -41,69 +42,72 @@ impl Add for DiskUsage {
     }
 }
 
-/// One step of a batch.
+/// One operation of a write batch.
 #[derive(Clone, Copy, Debug)]
 pub enum Change<'a> {
     Put(&'a [u8], &'a [u8]),
     Delete(&'a [u8]),
-    /// Everything from the first key up to and without the second.
+    /// Deletes from the first key (inclusive) to the second key (exclusive).
     DeleteRange(&'a [u8], &'a [u8]),
 }
 
 /// A key and its value.
 pub type Record = (Box<[u8]>, Bytes);
 
-/// Records in the order of their keys.
+/// Records in key order.
 pub type Records<'a> = Box<dyn Iterator<Item = Result<Record, EngineError>> + 'a>;
 
-/// Where the log's records are. What was written is readable at once; a sync makes all of it durable.
+/// The database that stores the Raft log. Writes are readable immediately and become durable with the next
+/// sync.
 pub trait LogEngine: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// If the disk fails.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
 
-    /// Writes all changes or, after a crash, none.
+    /// Writes the changes atomically.
     ///
     /// # Errors
     /// If the disk fails.
     fn write(&self, changes: &[Change<'_>]) -> Result<(), EngineError>;
 
-    /// Those with `from <= key < to`.
+    /// Iterates over the records with `from <= key < to`.
     fn scan(&self, from: &[u8], to: &[u8]) -> Records<'_>;
 
-    /// Blocks until everything written before is durable.
+    /// Blocks until all earlier writes are durable.
     ///
     /// # Errors
     /// If the disk fails.
     fn sync(&self) -> Result<(), EngineError>;
 
-    /// Nobody looks at keys in this range any more.
+    /// Allows the engine to free the disk space of a key range that will never be read again.
     fn give_back(&self, from: &[u8], to: &[u8]);
 
-    /// What the database uses, where it tells.
+    /// Returns the database's resource usage, or zeros if the engine does not report it.
     fn usage(&self) -> DiskUsage {
         DiskUsage::default()
     }
 
-    /// A disk whose syncs take simulated time: they are awaited by a task, and no thread is made.
+    /// Returns an asynchronous sync function if syncs take simulated time. The log writer then runs as a task
+    /// instead of a thread.
     fn awaited(&self) -> Option<SyncTask> {
         None
     }
 }
 
-/// Begins a sync of everything written so far.
+/// Starts a sync of all earlier writes.
 pub type SyncTask = Box<dyn Fn() -> BoxFuture<'static, Result<(), EngineError>> + Send>;
 
-/// One generation of the state. A batch is durable only when it was flushed; until then the log has it.
+/// The database of one generation of the state. A write is durable only after a flush; until then it is
+/// recovered from the Raft log.
 pub trait StateEngine: Base {
-    /// Writes one layer as one batch: quick for a small one.
+    /// Writes a write buffer to the memtable as one batch, which is fast for small buffers.
     ///
     /// # Errors
     /// If the disk fails.
     fn write(&self, layer: &Layer) -> Result<(), BaseError>;
 
-    /// Writes one layer as tables of its own, which are sorted already: for a large one a fraction of the work. It is durable
-    /// then, and so is everything before it.
+    /// Writes a write buffer as sorted SST files, which takes a fraction of the work for large buffers. On
+    /// return, this buffer and all earlier writes are durable.
     ///
     /// # Errors
     /// If the disk fails.
@@ -115,33 +119,34 @@ pub trait StateEngine: Base {
     /// If the disk fails.
     fn flush(&self) -> Result<(), BaseError>;
 
-    /// Begins to make everything written so far durable; [`StateEngine::flush_ended`] tells when.
+    /// Starts a background flush of all earlier writes. Poll [`StateEngine::is_flush_complete`] for its
+    /// completion.
     ///
     /// # Errors
     /// If the disk fails.
     fn begin_flush(&self) -> Result<(), BaseError>;
 
-    /// Whether all flushes that have begun are over.
+    /// Returns whether all started flushes have completed.
     ///
     /// # Errors
     /// If the disk fails.
     fn flush_ended(&self) -> Result<bool, BaseError>;
 
-    /// Takes over rows in the order of their keys, while it has none. They are durable then.
+    /// Bulk-loads rows, in key order, into an empty database. They are durable on return.
     ///
     /// # Errors
-    /// If the disk fails, or as soon as the rows do.
+    /// If the disk fails, or the iterator yields an error.
     fn load(&self, _rows: &mut dyn Iterator<Item = Result<RawRow, BaseError>>) -> Result<(), BaseError> {
-        Err(BaseError::Storage("this database takes rows by layers only".into()))
+        Err(BaseError::Storage("this storage engine does not support bulk loading".into()))
     }
 
-    /// Flushes, and puts what is on disk into the new directory `to`.
+    /// Flushes the database and creates a checkpoint of it in the new directory `to`.
     ///
     /// # Errors
     /// If the disk fails.
     fn checkpoint(&self, to: &Path) -> Result<(), BaseError>;
 
-    /// What the database uses, where it tells.
+    /// Returns the database's resource usage, or zeros if the engine does not report it.
     fn usage(&self) -> DiskUsage {
         DiskUsage::default()
     }
@@ -152,14 +157,14 @@ pub trait StateEngine: Base {
         Ok(())
     }
 
-    /// Another generation took over: the directory goes when the last reader does.
+    /// Marks this generation as replaced. Its directory is deleted when the last reader is dropped.
     fn let_go(&self);
 
-    /// The same as the machine reads it.
+    /// Converts the engine to the read-only interface that the state machine uses.
     fn as_base(self: Arc<Self>) -> Arc<dyn Base>;
 }
 
-/// Opens databases by their directories.
+/// Opens the log and state databases.
 pub trait Engines: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// If the database cannot be opened or created.
@@ -177,20 +182,20 @@ pub trait Engines: fmt::Debug + Send + Sync + 'static {
     /// If the database cannot be opened or created.
     fn open_state(&self, dir: &Path) -> Result<Arc<dyn StateEngine>, BaseError>;
 
-    /// For looking into a snapshot, which must not change.
+    /// Opens a state database read-only, for example a snapshot, which must not change.
     ///
     /// # Errors
     /// If the database cannot be opened.
     fn read_state(&self, dir: &Path) -> Result<Arc<dyn Base>, BaseError>;
 
-    /// Who waits for the disk: threads, or tasks of the runtime that opens the store.
+    /// Returns whether background I/O runs on threads or on tasks of the current runtime.
     fn waiting(&self) -> Waiting;
 }
 
-/// Who waits for the disk.
+/// How the store runs its background I/O.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
     Threads,
-    /// Nothing blocks, and time is the runtime's: the simulation.
+    /// Used by the simulation: nothing blocks, and the runtime provides the time.
     Tasks,
 }

@@ -1,18 +1,21 @@
-//! What happens when storage fails, or consensus because of it: the process ends, and nothing is tried again.
+//! Handles fatal storage errors, and the Raft failures that they cause, by aborting the process without a
+//! retry.
 //!
-//! After a failed fsync nobody knows what the disk holds; the kernel may have dropped the pages and report success the
-//! next time. A node that stops is replaced by its peers; a node that acknowledges what it did not store breaks promises.
+//! After a failed fsync the contents of the disk are unknown: the kernel may have dropped the dirty pages and
+//! report success next time. The peers can replace a stopped node, but a node that acknowledges entries it
+//! did not store breaks the durability guarantee.
 
 use std::sync::Arc;
 
-/// Told why the node cannot go on. In production it does not return.
+/// Called with the reason why the node cannot continue. In production it does not return.
 pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// Ends the process at once, without destructors: they would touch the failed disk again.
+/// Returns a handler that aborts the process. Destructors do not run, because they would access the failed
+/// disk again.
 pub fn end_process() -> OnFatal {
     Arc::new(|why| {
-        tracing::error!(why, "this node cannot go on, and stops");
-        eprintln!("raftsman: this node cannot go on, and stops: {why}");
+        tracing::error!(why, "fatal error; stopping this node");
+        eprintln!("raftsman: fatal error; stopping this node: {why}");
         std::process::abort()
     })
 }

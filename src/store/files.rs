@@ -1,11 +1,11 @@
-//! Files and directories that survive a power cut, or do not stay: the few file system steps that everything here shares.
+//! Shared file system helpers: fsync, atomic file replacement and self-deleting directories.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A directory that goes away with its owner, unless it is to be kept.
+/// A directory that is deleted on drop, unless it is marked to be kept.
 #[derive(Debug)]
 pub(super) struct OwnedDir {
     path: PathBuf,
@@ -29,7 +29,7 @@ impl OwnedDir {
         self.keep.store(true, Ordering::Release);
     }
 
-    /// Lets the directory go when its last user does.
+    /// Marks the directory to be deleted on drop.
     pub(super) fn let_go(&self) {
         self.keep.store(false, Ordering::Release);
     }
@@ -43,16 +43,16 @@ impl Drop for OwnedDir {
     }
 }
 
-/// Removes a directory that nobody needs; what cannot be removed is removed at the next start.
+/// Removes an unused directory. A failure is only logged, because the next startup removes the directory.
 pub(super) fn remove_dir(path: &Path) {
     match fs::remove_dir_all(path) {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => tracing::warn!(path = %path.display(), %error, "a directory could not be removed"),
+        Err(error) => tracing::warn!(path = %path.display(), %error, "failed to remove a directory"),
     }
 }
 
-/// The result of a removal, where a file that was not there counts as removed.
+/// Treats "not found" as success in the result of a removal.
 pub(super) fn if_present(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
@@ -62,12 +62,12 @@ pub(super) fn sync_file(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Makes the names within a directory durable.
+/// Makes a directory's entries durable.
 pub(super) fn sync_dir(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Writes a file as a whole: after a crash it has the old content or the new one.
+/// Replaces a file atomically: after a crash it has either the old or the new content.
 pub(super) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("tmp");
     let mut file = File::create(&temporary)?;
@@ -77,18 +77,18 @@ pub(super) fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     path.parent().map_or(Ok(()), sync_dir)
 }
 
-/// Gives `to` the content of `from`: by another name of the same file where that works, else by a durable copy.
+/// Creates `to` as a hard link to `from`, or as a durable copy if linking fails.
 pub(super) fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
     if fs::hard_link(from, to).is_ok() { Ok(()) } else { copy(from, to) }
 }
 
-/// A durable copy.
+/// Copies a file and syncs the copy.
 pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     fs::copy(from, to)?;
     sync_file(to)
 }
 
-/// The names in a directory, in their order.
+/// Returns the sorted names of a directory's entries.
 pub(super) fn names(dir: &Path) -> io::Result<Vec<String>> {
     let mut names = fs::read_dir(dir)?
         .map(|entry| entry.map(|entry| entry.file_name().to_string_lossy().into_owned()))

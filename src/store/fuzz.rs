@@ -1,4 +1,4 @@
-//! Bytes on disk and snapshots on their way, as any bytes.
+//! Fuzz targets for the stored encodings, the snapshot manifest and the snapshot receiver.
 
 #[cfg(feature = "server")]
 use std::path::Path;
@@ -12,7 +12,7 @@ use super::snapshot::Manifest;
 #[cfg(feature = "server")]
 use super::snapshot::{CHUNK_BYTES_MAX, SnapshotChunk, SnapshotReceiver};
 
-/// Which shape, then its bytes.
+/// Fuzzes the decoders. The first byte selects the type, and the remaining bytes are its encoding.
 pub(crate) fn encoding(data: &[u8]) {
     let Some((which, rest)) = data.split_first() else { return };
     let bytes = || Bytes::copy_from_slice(rest);
@@ -25,7 +25,7 @@ pub(crate) fn encoding(data: &[u8]) {
         _ => {
             again(bytes(), encoding::decode_entry, encoding::encode_entry);
             if let Ok(entry) = encoding::decode_entry(bytes()) {
-                assert_eq!(encoding::peek_entry_log_id(rest), Ok(entry.log_id), "the head says the same");
+                assert_eq!(encoding::peek_entry_log_id(rest), Ok(entry.log_id), "log ids must match");
             }
         }
     }
@@ -37,11 +37,12 @@ fn again<T: PartialEq + std::fmt::Debug, E: std::fmt::Debug>(
     encode: impl Fn(&T) -> Bytes,
 ) {
     if let Ok(value) = decode(bytes) {
-        assert_eq!(decode(encode(&value)).expect("what was just encoded can be decoded"), value);
+        assert_eq!(decode(encode(&value)).expect("an encoded value must decode"), value);
     }
 }
 
-/// A manifest whose checksum is right: a wrong one ends the reading at once.
+/// Fuzzes the manifest decoder. A valid checksum is appended, because decoding stops immediately at an
+/// invalid one.
 pub(crate) fn manifest(data: &[u8]) {
     let mut bytes = data.to_vec();
     bytes.extend_from_slice(&crc32fast::hash(data).to_be_bytes());
@@ -49,15 +50,15 @@ pub(crate) fn manifest(data: &[u8]) {
     let _ = Manifest::decode(Bytes::copy_from_slice(data));
 }
 
-/// A stream of chunks to the one who receives a snapshot: it takes it, or it leaves nothing behind.
+/// Feeds arbitrary chunks to a snapshot receiver, and checks that it leaves no files behind.
 #[cfg(feature = "server")]
 pub(crate) fn snapshot(data: &[u8]) {
-    let home = tempfile::tempdir().expect("a directory for the test can be made");
+    let home = tempfile::tempdir().expect("failed to create a temporary directory");
     let path = home.path().join("receiving");
     let engines = Arc::new(super::RocksEngines);
-    let receiver = SnapshotReceiver::new(path.clone(), engines).expect("the directory is new");
+    let receiver = SnapshotReceiver::new(path.clone(), engines).expect("the receiver's directory does not exist yet");
     receive(receiver, data, &path);
-    assert!(!path.exists(), "what was not installed goes away");
+    assert!(!path.exists(), "a snapshot that was not installed must be deleted");
 }
 
 #[cfg(feature = "server")]
@@ -68,7 +69,7 @@ fn receive(mut receiver: SnapshotReceiver, mut data: &[u8], path: &Path) {
         let (body, rest) = rest.get(1..).unwrap_or_default().split_at(length);
         data = rest;
         let chunk = match what % 8 {
-            // A file that is as long as the chunk after it says.
+            // Announce a file with the length of the following chunk.
             0 | 1 => {
                 files += 1;
                 let bytes = rest.get(1).copied().unwrap_or_default().into();
@@ -80,7 +81,7 @@ fn receive(mut receiver: SnapshotReceiver, mut data: &[u8], path: &Path) {
                 SnapshotChunk::Data(Bytes::copy_from_slice(body))
             }
             5 => SnapshotChunk::Data(Bytes::from(vec![*what; CHUNK_BYTES_MAX.min(4 * body.len())])),
-            // An honest end, so that what comes after it is reached.
+            // Send a valid end marker, so that the checks after it are reached.
             6 => {
                 let (bytes, checksum) = (all.len() as u64, crc32fast::hash(&all));
                 SnapshotChunk::End { files, bytes, checksum }
@@ -92,6 +93,6 @@ fn receive(mut receiver: SnapshotReceiver, mut data: &[u8], path: &Path) {
         }
     }
     let inside = path.parent().and_then(|parent| parent.read_dir().ok()).map(Iterator::count);
-    assert_eq!(inside, Some(1), "nothing is written beside its directory");
+    assert_eq!(inside, Some(1), "the receiver must not write outside its directory");
     let _ = receiver.finish();
 }

@@ -1,6 +1,7 @@
-//! Tables in memory, for tests and for the simulation: what RocksDB does here, without the disk.
+//! An in-memory base store for tests and the simulation.
 //!
-//! The conformance test below holds the two to the same answers, also after a reopen.
+//! The conformance test below checks that it returns the same results as RocksDB, including after RocksDB is
+//! reopened.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -17,7 +18,7 @@ pub struct MemBase {
 }
 
 impl MemBase {
-    /// Writes one batch: a value puts a row, none deletes it.
+    /// Applies one batch of changes: `Some` stores a row and `None` deletes it.
     pub fn write(&self, changes: impl Iterator<Item = (Vec<u8>, Option<Bytes>)>) {
         let mut rows = self.rows.write();
         for (key, row) in changes {
@@ -28,7 +29,7 @@ impl MemBase {
         }
     }
 
-    /// Deletes all rows of some ranges, each up to but without its second key.
+    /// Deletes all rows in the given key ranges. The end of each range is exclusive.
     pub fn clear(&self, ranges: impl Iterator<Item = (Vec<u8>, Vec<u8>)>) {
         let mut rows = self.rows.write();
         ranges.for_each(|(from, to)| rows.retain(|key, _| !(&from..&to).contains(&key)));
@@ -79,7 +80,7 @@ mod tests {
     use super::super::tests::seed;
     use super::*;
 
-    /// Short keys over few letters, so that they collide, share prefixes and are empty.
+    /// Generates short keys from a small alphabet, so that keys often collide, share prefixes or are empty.
     fn key(random: &mut fastrand::Rng) -> Vec<u8> {
         (0..random.usize(0..4)).map(|_| *random.choice(&[0, 1, b'a', 255]).unwrap()).collect()
     }
@@ -129,6 +130,6 @@ mod tests {
                 _ => compare(&memory, &disk, &mut random),
             }
         }
-        assert!(reopened > 3 && !memory.is_empty(), "the run met {reopened} reopens, {} rows", memory.len());
+        assert!(reopened > 3 && !memory.is_empty(), "too little coverage: {reopened} reopens, {} rows", memory.len());
     }
 }

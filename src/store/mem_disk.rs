@@ -1,10 +1,12 @@
-//! A disk in memory that forgets: what was written and not synced is lost by a power cut, from a random record on.
+//! A simulated in-memory disk on which a power cut loses a random suffix of the unsynced writes.
 //!
-//! It models what the store relies on of RocksDB. A write is one record, readable at once. The log's records survive the
-//! end of the process, and a power cut leaves those that were synced and a random prefix of the others; the record that is
-//! torn does not count, as in a write-ahead log. The state has no such log: what was not flushed is gone either way.
-//! A sync takes simulated time, and fails when it is told to; so does a write when there is no room. Snapshots are files of their own, written by the same code
-//! as RocksDB's, and lie in a directory that the simulation throws away.
+//! It models the RocksDB behaviour that the store relies on. Each write is one record and is readable
+//! immediately. Log records survive a process crash. A power cut keeps the synced records and a random prefix
+//! of the others; a torn record is discarded, as in a WAL. The state has no WAL, so both kinds of crash lose
+//! its unflushed writes.
+//!
+//! A sync takes simulated time. Sync failures and a full disk can be injected. Snapshots are real files in a
+//! temporary directory, and are handled by the same code as RocksDB's snapshots.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -23,10 +25,10 @@ use super::engine::{Change, EngineError, Engines, LogEngine, Records, StateEngin
 use super::files::OwnedDir;
 use crate::machine::{Base, BaseError, Layer, RawRow};
 
-/// The one file of a checkpoint.
+/// The name of the only file in a checkpoint.
 const TABLE: &str = "000001.sst";
 
-/// Why a disk refuses, as the operating system says it.
+/// The messages of injected disk errors, worded like those of the operating system.
 pub const IO_ERROR: &str = "input/output error";
 pub const NO_ROOM: &str = "no space left on device";
 
@@ -35,20 +37,20 @@ type Rows = BTreeMap<Vec<u8>, Bytes>;
 /// How the process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
-    /// What it handed to the operating system is there.
+    /// All writes that reached the operating system survive.
     Killed,
-    /// Only what was synced is sure to be there.
+    /// Only synced writes are guaranteed to survive.
     PowerCut,
 }
 
-/// How the disk behaves.
+/// The latency and the injected faults of the simulated disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Temper {
-    /// How long a sync takes, in milliseconds, from and to.
+    /// The minimum and maximum duration of a sync, in milliseconds.
     pub sync_ms: (u64, u64),
-    /// The next sync, and every one after it, fails.
+    /// Makes all further syncs fail.
     pub fails: bool,
-    /// There is no room for what is written.
+    /// Makes writes fail because the disk is full.
     pub full: bool,
 }
 
@@ -58,7 +60,7 @@ impl Default for Temper {
     }
 }
 
-/// One JobTracker's disk; it outlives the process. Clones are the same disk.
+/// One JobTracker's simulated disk, which outlives the simulated process. Clones share the same disk.
 #[derive(Clone)]
 pub struct MemDisk {
     inner: Arc<Mutex<Inner>>,
@@ -69,20 +71,20 @@ struct Inner {
     states: BTreeMap<PathBuf, Arc<Mutex<Database>>>,
     temper: Temper,
     random: fastrand::Rng,
-    /// Records that power cuts took.
+    /// The number of log records lost in power cuts.
     lost: u64,
 }
 
-/// What is there, and what of it is durable.
+/// The current rows of one database and their durable version.
 #[derive(Default)]
 struct Database {
     rows: Rows,
     durable: Rows,
-    /// Written since, oldest first.
+    /// The records that are not durable yet, oldest first.
     pending: VecDeque<Record>,
-    /// How many records there ever were.
+    /// The total number of records written.
     written: u64,
-    /// Flushes that have begun: when each ends, and how many records it covers.
+    /// The flushes in progress: the completion time of each one, and the number of records that it covers.
     flushes: VecDeque<(Instant, u64)>,
 }
 
@@ -115,11 +117,11 @@ impl Database {
         self.written += 1;
     }
 
-    /// The first `count` records that there ever were are durable.
+    /// Makes the first `count` records durable, counted from the creation of the database.
     fn keep(&mut self, count: u64) {
         let before = self.written - self.pending.len() as u64;
         for _ in before..count {
-            let record = self.pending.pop_front().expect("it was counted");
+            let record = self.pending.pop_front().expect("count does not exceed the number of written records");
             record.iter().for_each(|step| step.take_effect(&mut self.durable));
         }
     }
@@ -131,7 +133,7 @@ impl Database {
         }
     }
 
-    /// What is not durable is gone; says how many records.
+    /// Discards all records that are not durable, and returns their number.
     fn forget(&mut self) -> u64 {
         let lost = self.pending.len() as u64;
         self.written -= lost;
@@ -158,17 +160,17 @@ impl MemDisk {
         self.inner.lock().temper = temper;
     }
 
-    /// Records of logs that power cuts took so far.
+    /// Returns the number of log records lost in power cuts so far.
     pub fn lost(&self) -> u64 {
         self.inner.lock().lost
     }
 
-    /// Whether a power cut now could take something from a log.
+    /// Returns whether any log has unsynced records, which a power cut could lose.
     pub fn is_writing(&self) -> bool {
         self.inner.lock().logs.values().any(|log| !log.lock().pending.is_empty())
     }
 
-    /// The process has ended, and nothing of it uses the disk any more.
+    /// Simulates the effect of a crash on the data. The process must have stopped using the disk.
     pub fn crash(&self, how: Crash) {
         let mut inner = self.inner.lock();
         let Inner { logs, states, random, lost, .. } = &mut *inner;
@@ -182,7 +184,7 @@ impl MemDisk {
         }
         for state in states.values() {
             let mut state = state.lock();
-            // A flush under way may just have ended.
+            // A flush in progress may have completed just before the crash.
             if let Some((_, count)) = state.flushes.front().copied().filter(|_| random.bool()) {
                 state.keep(count);
             }
@@ -190,7 +192,7 @@ impl MemDisk {
         }
     }
 
-    /// Everything on it is gone; no process uses it.
+    /// Erases the disk. No process may be using it.
     pub fn wipe(&self) {
         let mut inner = self.inner.lock();
         inner.logs.clear();
@@ -413,7 +415,7 @@ impl fmt::Debug for MemState {
     }
 }
 
-/// A checkpoint that is only looked into.
+/// A read-only checkpoint.
 #[derive(Debug)]
 struct Table(Rows);
 
@@ -479,7 +481,7 @@ fn read_table(path: &Path) -> io::Result<Rows> {
         if bytes.is_empty() {
             return Ok(None);
         }
-        let short = || io::Error::new(io::ErrorKind::InvalidData, "a checkpoint that ends too early");
+        let short = || io::Error::new(io::ErrorKind::InvalidData, "the checkpoint file is truncated");
         let length = bytes.split_first_chunk::<8>().map(|(length, _)| u64::from_be_bytes(*length));
         let length = usize::try_from(length.ok_or_else(short)?).map_err(|_| short())?;
         if bytes.len() - 8 < length {

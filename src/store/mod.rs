@@ -1,8 +1,9 @@
-//! Bytes on disk: the Raft log with its one thread that writes, the state with its write-behind layers, and snapshots.
+//! Persistent storage: the Raft log and its writer thread, the state and its write buffers, and snapshots.
 //!
-//! Two RocksDB databases per JobTracker. The log is synced before anything is acknowledged; the state never is per
-//! entry, since the log is its write-ahead log. What holds them together: the state is never durable ahead of its own
-//! log, and the log is purged only below durable state. No Raft is decided here and no job is understood here.
+//! Each JobTracker has two RocksDB databases. The log is synced before any entry is acknowledged. The state
+//! is not synced per entry, because the Raft log serves as its WAL. Two invariants connect them: the durable
+//! state is never ahead of the durable log, and the log is purged only up to the durable state. This module
+//! contains no consensus logic and no job logic.
 
 #[cfg(feature = "server")]
 pub mod anew;
@@ -59,54 +60,57 @@ pub use types::{
     Types, Vote,
 };
 
-/// Everything that a JobTracker keeps on disk, opened and found consistent.
+/// A JobTracker's persistent storage, opened and verified.
 ///
-/// Before the process ends, shut the raft down, call [`State::flush`], and drop all handles.
+/// Before the process exits, shut Raft down, call [`StateStore::flush`], and drop all handles.
 #[derive(Debug)]
 pub struct Store {
     pub log: LogStore,
     pub state: State,
-    /// Dropped last: it holds the lock.
+    /// Dropped last, because it holds the directory lock.
     pub data_dir: DataDir,
 }
 
-/// Why a data directory cannot be used.
+/// An error while opening or verifying the store.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     #[error(transparent)]
     Log(#[from] LogError),
-    #[error("the log's database cannot be opened: {0}")]
+    #[error("cannot open the Raft log database: {0}")]
     Engine(#[from] engine::EngineError),
     #[error(transparent)]
     State(#[from] StateError),
     #[error(
-        "the state has applied entry {applied}, but the log ends at {last:?}: acknowledged entries are gone"
+        "acknowledged entries are lost: the state has applied entry {applied}, but the log \
+         ends at {last:?}"
     )]
     LogBehindState { applied: LogId, last: Option<LogId> },
     #[error("the log is purged up to entry {purged}, but the state ends at {applied:?}")]
     StateBehindLog { applied: Option<LogId>, purged: LogId },
     #[error("the log's database is missing")]
     LogMissing,
-    #[error("the node found damage while it ran: {0}")]
+    #[error("damage was detected while the node was running: {0}")]
     Marked(String),
     #[error("the node is waiting for a leader to repair it: {0}")]
     UnderRepair(String),
 }
 
 impl Store {
-    /// On RocksDB, without repairing anything.
+    /// Opens the store on RocksDB, without repairing damage.
     ///
     /// # Errors
-    /// If the directory is not usable, or what is in it is damaged.
+    /// If the directory is not usable, or its files are damaged.
     #[cfg(feature = "server")]
     pub fn open(dir: &Path, options: StateOptions) -> Result<Store, StoreError> {
         Store::open_on(dir, &(Arc::new(RocksEngines) as Arc<dyn Engines>), options)
     }
 
+    /// Opens the store on the given storage engines, without repairing damage.
+    ///
     /// # Errors
-    /// If the directory is not usable, or what is in it is damaged.
+    /// If the directory is not usable, or its files are damaged.
     pub fn open_on(
         dir: &Path,
         engines: &Arc<dyn Engines>,
@@ -189,13 +193,15 @@ fn open_state(
     }
 }
 
-/// The simulation's databases are in memory, where nothing damages them.
+/// Returns whether the engines use real files. The simulation's databases are in memory and cannot be
+/// damaged.
 fn has_files(engines: &dyn Engines) -> bool {
     engines.waiting() == Waiting::Threads
 }
 
 impl StateOptions {
-    /// The defaults of a JobTracker: a failure ends the process, nobody waits for entries.
+    /// Returns a JobTracker's defaults: a fatal error aborts the process, and applied entries trigger no
+    /// callback.
     pub fn production() -> StateOptions {
         StateOptions {
             flush: FlushPolicy::default(),

@@ -32,7 +32,8 @@ pub(super) struct NodeFile {
     pub(super) repair: Option<Repair>,
 }
 
-/// The node may have lost synced entries, its term or its vote, and no leader has restored them yet.
+/// A pending repair. The node may have lost synced entries, its term or its vote, and no leader has restored
+/// them yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repair {
     /// The damage that was found.
@@ -42,7 +43,7 @@ pub struct Repair {
 }
 
 impl NodeFile {
-    /// `None` if there is no such file.
+    /// Reads the file. Returns `None` if it does not exist.
     pub(super) fn read(path: &Path) -> Result<Option<NodeFile>, DataDirError> {
         match fs::read(path) {
             Ok(bytes) => NodeFile::decode(&bytes).map(Some),
@@ -74,20 +75,20 @@ impl NodeFile {
         let unreadable = |error: serde_json::Error| DataDirError::Unreadable(error.to_string());
         let mut fields: BTreeMap<String, Value> = serde_json::from_slice(bytes).map_err(unreadable)?;
         let is_intact = fields.remove(CHECKSUM).is_none_or(|stored| stored == checksum(&fields));
-        // The format first: a newer file may look different.
+        // Check the format first, because a newer format may have different fields.
         let format = fields.get("format").and_then(Value::as_u64);
         let format = match format.and_then(|format| u32::try_from(format).ok()) {
             Some(format) if format > REPAIR_FORMAT_OFFSET => format - REPAIR_FORMAT_OFFSET,
             Some(format) if format >= FIRST => format,
             Some(_) | None => {
-                return Err(DataDirError::Unreadable("its format is missing or unknown".into()));
+                return Err(DataDirError::Unreadable("the format is missing or unknown".into()));
             }
         };
         if format > NEWEST {
             return Err(DataDirError::Newer { is: format });
         }
         if !is_intact {
-            return Err(DataDirError::Unreadable("its checksum is wrong".into()));
+            return Err(DataDirError::Unreadable("checksum mismatch".into()));
         }
         let node: NodeFile = serde_json::from_slice(bytes).map_err(unreadable)?;
         match node.node_id.parse::<NodeId>() {
@@ -97,7 +98,7 @@ impl NodeFile {
     }
 }
 
-/// It covers all other fields, including those that a later release adds.
+/// Computes the checksum of all other fields, including those that a later release adds.
 fn checksum(fields: &BTreeMap<String, Value>) -> Value {
     let text: String = fields.iter().map(|(name, value)| format!("{name}={value};")).collect();
     format!("{:08x}", crc32fast::hash(text.as_bytes())).into()

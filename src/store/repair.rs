@@ -1,8 +1,9 @@
-//! What a start does about damaged files.
+//! Handles damaged files at startup.
 //!
-//! A damaged state is rebuilt from the node's own snapshot and log: the node has forgotten nothing. If that is impossible, or the
-//! log is damaged, both are set aside and the node starts empty. The data directory then records that it is under repair, and
-//! `raft::repair` keeps the node out of every quorum until a leader has restored it.
+//! A damaged state is rebuilt from the node's own snapshot and log, which loses no data. If that is
+//! impossible, or the log is damaged, both are moved aside and the node starts empty. The data directory then
+//! records that it is under repair, and `raft::repair` keeps the node out of every quorum until a leader has
+//! restored it.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ impl Store {
     /// the node out of every quorum until it calls [`DataDir::finish_repair`].
     ///
     /// # Errors
-    /// If the directory cannot be used for another reason than damage.
+    /// If the directory cannot be used for a reason other than damage.
     pub fn open_or_repair(dir: &Path, options: StateOptions) -> Result<Store, StoreError> {
         let (data_dir, engines) = (DataDir::open(dir)?, Arc::new(RocksEngines) as Arc<dyn Engines>);
         if data_dir.repair().is_none() {
@@ -30,7 +31,7 @@ impl Store {
             }
         }
         data_dir.set_damaged_files_aside()?;
-        // A member's log must exist when it is checked.
+        // Create an empty log, because verification treats a member's missing log as damage.
         drop(engines.open_log(&data_dir.log_dir())?);
         let (log, state) = open_or_rebuild(&data_dir, &engines, &options)?;
         match (data_dir.repair(), data_dir.cluster_id()) {
@@ -43,7 +44,7 @@ impl Store {
     }
 }
 
-/// The repair that `error` calls for.
+/// Returns the repair that `error` requires.
 pub(super) fn needed(data_dir: &DataDir, error: &StoreError) -> Repair {
     let synced = Synced::read(&data_dir.sync_record()).ok().flatten();
     Repair { reason: error.to_string(), term: synced.map(|synced| synced.term) }
@@ -62,7 +63,7 @@ fn open_or_rebuild(
             if !state::discard_tables(&data_dir.state_dir(), log.purged_log_id())? {
                 return Err(error);
             }
-            data_dir.note_damage(format!("the state is rebuilt from this node's snapshot and log: {error}"));
+            data_dir.note_damage(format!("rebuilding the state from this node's snapshot and log: {error}"));
             durable.reset();
             open_state()?
         }

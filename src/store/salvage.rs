@@ -1,4 +1,4 @@
-//! Collects what is readable in a damaged data directory, for `cluster recover`.
+//! Salvages the readable data of a damaged data directory, for `cluster recover`.
 //!
 //! It works on a copy, so that the damaged files stay as they are until the recovery is complete. The result is the newest intact
 //! state (the tables, or else the snapshot) plus the log entries that follow it without a gap.
@@ -28,7 +28,7 @@ pub(super) struct Salvage {
 }
 
 impl Salvage {
-    /// Returns a state with everything that is readable, and an empty log with the last known term.
+    /// Returns a state with all readable entries applied, and an empty log with the last known term.
     pub(super) async fn collect(
         data_dir: &DataDir,
         repair: Repair,
@@ -67,7 +67,7 @@ impl Salvage {
         Ok(data_dir.set_damaged_files_aside()?)
     }
 
-    /// Makes the salvaged log and state the node's own. Both must be closed.
+    /// Moves the salvaged log and state into place in the data directory. Both must be closed.
     pub(super) fn finish(self, data_dir: &DataDir) -> Result<(), AnewError> {
         fs::rename(self.dir.path().join("log"), data_dir.log_dir())?;
         fs::rename(self.dir.path().join("state"), data_dir.state_dir())?;
@@ -97,14 +97,14 @@ fn intact_state(
     }
 }
 
-/// If the database's manifest is damaged, RocksDB reconstructs one from the files that are there.
+/// Opens the log read-only. If its manifest is damaged, RocksDB reconstructs one from the existing files.
 fn readable_log(dir: &Path) -> Option<Arc<dyn LogEngine>> {
     let open = || RocksEngines.read_log(dir);
     let opened = open().or_else(|_| rocks::reconstruct_log(dir).and_then(|()| open()));
-    opened.inspect_err(|error| tracing::warn!(%error, "nothing of the log is readable")).ok()
+    opened.inspect_err(|error| tracing::warn!(%error, "the damaged log is completely unreadable")).ok()
 }
 
-/// Table and blob files never change, so they are linked. `from` need not exist.
+/// Copies a directory tree. SST and blob files are immutable, so they are hard-linked. `from` need not exist.
 fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     if !from.exists() {

@@ -1,5 +1,7 @@
-//! tokio for openraft, with a chance that can be seeded: election timers are drawn from this thread's `fastrand`, which
-//! nobody seeds in a JobTracker and the simulation always does.
+//! A Tokio runtime for openraft with seedable randomness.
+//!
+//! Election timeouts are drawn from the thread-local `fastrand` generator. The simulation always seeds it; a
+//! real JobTracker never does.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -7,7 +9,7 @@ use std::time::Duration;
 
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 
-/// See the module.
+/// Delegates to `TokioRuntime`, except for the random number generator.
 #[derive(Debug)]
 pub struct SeededRuntime(TokioRuntime);
 
@@ -74,7 +76,7 @@ impl AsyncRuntime for SeededRuntime {
     }
 }
 
-/// This thread's `fastrand`, as `rand` wants it.
+/// Adapts the thread-local `fastrand` generator to the `rand` traits.
 #[derive(Clone, Copy, Debug)]
 pub struct ThreadRng;
 

@@ -1,8 +1,8 @@
-//! openraft, made ours: what an entry carries, what applying it gives, who a node is.
+//! Raftsman's type configuration for openraft: entry payloads, apply results and node descriptions.
 //!
-//! openraft's own serde support is off, so that nothing of it gets onto disk or wire by accident; `encoding` is the one
-//! place that turns these into bytes. Leader ids are classic Raft's, at most one leader in a term, so that the term alone
-//! orders leaders. This choice is part of the stored format.
+//! openraft's serde support is disabled, so that its internal formats cannot reach the disk or the network by
+//! accident. Only `encoding` converts these types to stored bytes. Leader ids follow standard Raft, with at
+//! most one leader per term, so the term alone orders leaders. That choice is part of the stored format.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,11 +27,11 @@ openraft::declare_raft_types!(
 
 #[cfg(not(feature = "simulation"))]
 type Runtime = openraft::TokioRuntime;
-/// The same, but chance comes from where the simulation can seed it.
+/// The Tokio runtime with a random number generator that the simulation can seed.
 #[cfg(feature = "simulation")]
 type Runtime = super::seeded::SeededRuntime;
 
-/// Random per data directory; a wiped directory is a new node.
+/// A random id per data directory. A wiped directory is a new node.
 pub type NodeId = u64;
 pub type LogId = openraft::alias::LogIdOf<Types>;
 pub type Vote = openraft::alias::VoteOf<Types>;
@@ -41,7 +41,7 @@ pub type Membership = openraft::Membership<NodeId, Node>;
 pub type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
 
-/// How the others reach a JobTracker. Stored in the membership, so it travels with the log.
+/// A JobTracker's name and addresses. They are part of the membership, so the log replicates them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
     pub name: String,
@@ -51,7 +51,8 @@ pub struct Node {
     pub client_addr: String,
 }
 
-/// One entry of the machine, encoded once and decoded once: log and sends share the bytes, `apply` shares the entry.
+/// A state machine entry in both encoded and decoded form, so that each conversion happens only once. The log
+/// and replication share the bytes, and `apply` shares the decoded entry.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Proposal {
     bytes: Bytes,
@@ -64,13 +65,13 @@ impl Proposal {
     }
 
     /// # Errors
-    /// If the bytes are not exactly one entry that this version knows.
+    /// If the bytes are not exactly one entry in a supported format.
     pub fn from_bytes(bytes: Bytes) -> Result<Proposal, CodecError> {
         let entry = Arc::new(codec::decode_entry(bytes.clone())?);
         Ok(Proposal { bytes, entry })
     }
 
-    /// The entry as log and wire carry it.
+    /// Returns the encoded entry, as it is stored in the log and sent to peers.
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
     }
@@ -87,7 +88,7 @@ impl fmt::Debug for Proposal {
 }
 
 impl fmt::Display for Proposal {
-    /// The measure, not the content: openraft logs entries, and payloads are the users' own.
+    /// Shows only sizes and the timestamp, because openraft logs entries and job payloads are user data.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} commands, {} bytes, at {}", self.entry.commands.len(), self.bytes.len(), self.entry.at)
     }

@@ -1,9 +1,12 @@
-//! The log's records on disk: how they look, how they are read, and what is refused when the log is opened.
+//! The on-disk layout of the Raft log, and its verification at startup.
 //!
-//! An entry under `e` and its index, in big endian, so that the keys' order is the log's; the vote, the
-//! committed and the purged position under `m`. Each entry is preceded by a checksum over its index and bytes. The database
-//! drops what follows a torn record in its write-ahead log, which is right for what was never synced; a hole or a wrong
-//! checksum before that means that acknowledged entries are gone, and so does a log that ends before its sync record.
+//! An entry's key is `e` followed by its big-endian index, so keys sort in log order. The vote and the
+//! committed and purged log ids have keys that start with `m`. Each entry is prefixed with a checksum of its
+//! index and bytes.
+//!
+//! The database discards everything after a torn WAL record, which is correct for data that was never synced.
+//! A gap or a bad checksum before that point means that acknowledged entries are lost, and so does a log that
+//! ends before its sync record.
 
 use std::sync::Arc;
 
@@ -14,10 +17,11 @@ use super::super::engine::{Change, DiskUsage, EngineError, LogEngine};
 use super::super::types::{Entry, LogId, Vote};
 use super::synced::Synced;
 
-/// A record's checksum.
+/// The size of a record's checksum.
 const CRC_BYTES: usize = 4;
 
-/// The value of [`key::OPENED`] while the sync record follows the log. Older releases, which keep no record, empty it.
+/// The value of [`key::OPENED`] while the sync record is up to date. Older releases, which have no sync
+/// record, set it to empty.
 const RECORDED: &[u8] = b"recorded";
 
 mod key {
@@ -25,7 +29,7 @@ mod key {
     pub(super) const COMMITTED: &[u8] = b"mc";
     pub(super) const PURGED: &[u8] = b"mp";
     pub(super) const OPENED: &[u8] = b"mo";
-    /// After the last possible entry.
+    /// A key that sorts after every entry key.
     pub(super) const ENTRIES_END: &[u8] = b"f";
 
     pub(super) fn entry(index: u64) -> [u8; 9] {
@@ -39,32 +43,32 @@ mod key {
     }
 }
 
-/// Why the log cannot be opened, read or written. All of them stop the node.
+/// An error while opening, reading or writing the Raft log. Each of them stops the node.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    #[error("the log's database failed: {0}")]
+    #[error("the Raft log database failed: {0}")]
     Storage(#[from] EngineError),
-    #[error("the log has a hole: entry {expected} is missing, the next one is {found}")]
+    #[error("the log has a gap: expected entry {expected}, found entry {found}")]
     Hole { expected: u64, found: u64 },
-    #[error("entry {expected} of the log is missing, which should reach to before {to}")]
+    #[error("log entry {expected} is missing; expected all entries before index {to}")]
     Short { expected: u64, to: u64 },
-    #[error("entry {index} of the log is damaged: {problem}")]
+    #[error("log entry {index} is damaged: {problem}")]
     Damaged { index: u64, problem: String },
-    #[error("the log's {what} cannot be read: {error}")]
+    #[error("cannot decode the log's {what}: {error}")]
     Mark { what: &'static str, error: EncodingError },
-    #[error("a key of the log is not an entry's")]
+    #[error("the log contains an invalid entry key")]
     ForeignKey,
-    #[error("entry {index} was to be appended where {expected} should come")]
+    #[error("cannot append entry {index}: the next log index is {expected}")]
     Gap { expected: u64, index: u64 },
-    #[error("the log was to be purged up to {index}, but the state is durable only up to {durable:?}")]
+    #[error("cannot purge the log up to entry {index}: the state is durable only up to {durable:?}")]
     PurgeBeyondState { index: u64, durable: Option<u64> },
-    #[error("the log's thread could not be started: {0}")]
+    #[error("cannot start the log writer thread: {0}")]
     Thread(std::io::Error),
     #[error("the log has lost synced entries: it was synced up to entry {index}, which is missing")]
     LostEntries { index: u64 },
-    #[error("the log has lost its vote: it was synced in term {synced}, and is in term {found}")]
+    #[error("the log has lost its vote: term {synced} was synced, but term {found} was found")]
     LostVote { synced: u64, found: u64 },
-    #[error("the log's sync record failed: {0}")]
+    #[error("cannot access the log's sync record: {0}")]
     Record(std::io::Error),
 }
 
@@ -74,16 +78,16 @@ impl From<LogError> for std::io::Error {
     }
 }
 
-/// What a log holds when it is opened, verified.
+/// The verified position and vote of a log that was just opened.
 #[derive(Debug, Default)]
 pub(super) struct Found {
     pub(super) purged: Option<LogId>,
-    /// The last entry; `None` if there is none after the purged ones.
+    /// The last entry, or `None` if the log is empty or fully purged.
     pub(super) last: Option<LogId>,
     pub(super) vote: Option<Vote>,
 }
 
-/// One change of what is on disk.
+/// One write operation on the log database.
 #[derive(Debug)]
 pub(super) enum Step {
     Put(Bytes, Bytes),
@@ -92,7 +96,7 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// A record made by [`encode`].
+    /// Stores a record that was produced by [`encode`].
     pub(super) fn entry(index: u64, record: Bytes) -> Step {
         Step::Put(entry_key(index), record)
     }
@@ -109,19 +113,19 @@ impl Step {
         }
     }
 
-    /// Removes the entries from `first` on.
+    /// Deletes all entries from index `first` onwards.
     pub(super) fn cut(first: u64) -> Step {
         Step::DeleteRange(entry_key(first), Bytes::from_static(key::ENTRIES_END))
     }
 
-    /// Removes the entries from `first` up to `upto`, together with the note that says so.
+    /// Deletes the entries from `first` through `upto`, and records the new purged log id.
     pub(super) fn purge(first: u64, upto: &LogId) -> Vec<Step> {
         let purged = Step::Put(Bytes::from_static(key::PURGED), encoding::encode_log_id(upto));
         let entries = Step::DeleteRange(entry_key(first), entry_key(upto.index + 1));
         if first <= upto.index { vec![purged, entries] } else { vec![purged] }
     }
 
-    /// Whether `later` takes the place of what this one wrote.
+    /// Returns whether `later` overwrites the same key as this operation.
     pub(super) fn is_replaced_by(&self, later: &Step) -> bool {
         self.key() == later.key()
     }
@@ -155,18 +159,18 @@ impl LogDisk {
         self.engine.usage()
     }
 
-    /// Takes a log into use: verifies every entry, and makes durable what was found.
+    /// Opens the log, verifies every entry and syncs the recovered data.
     pub(super) fn open(engine: Arc<dyn LogEngine>) -> Result<(LogDisk, Found), LogError> {
         let disk = LogDisk { engine };
         let found = disk.verify()?;
-        // Recovery has written what it found to tables; a synced write proves that the new write-ahead log works.
+        // Recovery has flushed the recovered data to SST files. A synced write proves that the new WAL works.
         let opened = disk.engine.get(key::OPENED)?.unwrap_or_default();
         disk.engine.write(&[Change::Put(key::OPENED, &opened)])?;
         disk.sync()?;
         Ok((disk, found))
     }
 
-    /// Notes durably that the sync record follows this log from now on.
+    /// Records durably that the sync record is maintained for this log from now on.
     pub(super) fn mark_recorded(&self) -> Result<(), LogError> {
         self.engine.write(&[Change::Put(key::OPENED, RECORDED)])?;
         self.sync()
@@ -188,7 +192,7 @@ impl LogDisk {
             if log_id.index != index || newest.is_some_and(|newest| log_id < newest) {
                 return Err(LogError::Damaged {
                     index,
-                    problem: format!("it says {log_id} after {newest:?}"),
+                    problem: format!("its log id {log_id} does not follow {newest:?}"),
                 });
             }
             found.last = Some(log_id);
@@ -196,7 +200,8 @@ impl LogDisk {
         Ok(found)
     }
 
-    /// The entries in `from..to`, until they take more than `bytes_max`; at least one if there is one.
+    /// Reads the entries in `from..to`, up to `bytes_max` bytes. The first entry is returned even if it
+    /// exceeds the limit.
     pub(super) fn read(&self, from: u64, to: u64, bytes_max: usize) -> Result<Vec<Entry>, LogError> {
         let (mut entries, mut bytes) = (Vec::new(), 0);
         for record in self.records(from, to) {
@@ -210,7 +215,7 @@ impl LogDisk {
         Ok(entries)
     }
 
-    /// Writes all steps or, after a crash, none; durable after a sync.
+    /// Writes the operations atomically. They become durable with the next sync.
     pub(super) fn write(&self, steps: &[Step]) -> Result<(), LogError> {
         let changes: Vec<Change<'_>> = steps.iter().map(Step::as_change).collect();
         Ok(self.engine.write(&changes)?)
@@ -220,9 +225,10 @@ impl LogDisk {
         self.mark(key::COMMITTED, "committed position", encoding::decode_log_id)
     }
 
-    /// Gives back the files that hold nothing but purged entries, without waiting for a compaction.
+    /// Deletes the files that contain only purged entries, without waiting for a compaction.
     ///
-    /// An older version of a purged entry may come to light by it; no one looks below the purged position.
+    /// This may expose an older version of a purged entry, which is harmless because purged indexes are never
+    /// read.
     pub(super) fn drop_purged_files(&self, upto: u64) {
         self.engine.give_back(&key::entry(0), &key::entry(upto));
     }
@@ -249,7 +255,8 @@ impl LogDisk {
     }
 }
 
-/// Checks that a log has the term and the last entry of its sync record. Opening it later finds any hole before that entry.
+/// Checks that the log contains the term and the last entry named in its sync record. [`LogDisk::open`] later
+/// detects any gap before that entry.
 pub(in super::super) fn check(engine: Arc<dyn LogEngine>, synced: Synced) -> Result<(), LogError> {
     let disk = LogDisk { engine };
     let term = disk.mark(key::VOTE, "vote", encoding::decode_vote)?.map_or(0, |vote| vote.leader_id.term);
@@ -271,7 +278,7 @@ pub(in super::super) fn check(engine: Arc<dyn LogEngine>, synced: Synced) -> Res
     Err(LogError::LostEntries { index: last.index })
 }
 
-/// The next intact entries that follow `previous` without a gap, from a log that may be damaged.
+/// Reads the next intact entries that follow `previous` without a gap, from a log that may be damaged.
 #[cfg(feature = "server")]
 pub(in super::super) fn readable_after(
     engine: &Arc<dyn LogEngine>,
@@ -298,7 +305,7 @@ pub(in super::super) fn readable_after(
     entries
 }
 
-/// An entry as its record: checksum, then bytes.
+/// Encodes an entry as a record: the checksum, followed by the entry's bytes.
 pub(super) fn encode(entry: &Entry) -> Bytes {
     let bytes = encoding::encode_entry(entry);
     let mut record = Vec::with_capacity(CRC_BYTES + bytes.len());
@@ -314,16 +321,16 @@ fn decode(index: u64, record: Bytes) -> Result<Entry, LogError> {
     if entry.log_id.index == index {
         Ok(entry)
     } else {
-        Err(LogError::Damaged { index, problem: format!("it says {}", entry.log_id) })
+        Err(LogError::Damaged { index, problem: format!("it has the log id {}", entry.log_id) })
     }
 }
 
-/// The entry's bytes within its record, if the checksum fits.
+/// Verifies a record's checksum and returns the entry's bytes.
 fn checked(index: u64, record: &[u8]) -> Result<&[u8], LogError> {
     let damaged = |problem: &str| LogError::Damaged { index, problem: problem.into() };
-    let (crc, bytes) = record.split_first_chunk::<CRC_BYTES>().ok_or_else(|| damaged("it is too short"))?;
+    let (crc, bytes) = record.split_first_chunk::<CRC_BYTES>().ok_or_else(|| damaged("the record is too short"))?;
     let fits = u32::from_be_bytes(*crc) == checksum(index, bytes);
-    if fits { Ok(bytes) } else { Err(damaged("its checksum is wrong")) }
+    if fits { Ok(bytes) } else { Err(damaged("checksum mismatch")) }
 }
 
 fn checksum(index: u64, bytes: &[u8]) -> u32 {
@@ -335,7 +342,7 @@ fn checksum(index: u64, bytes: &[u8]) -> u32 {
 
 #[cfg(test)]
 impl LogDisk {
-    /// Breaks one byte of a record, as a failing disk would.
+    /// Flips one bit of a record, as a failing disk would.
     pub(super) fn damage(&self, index: u64) {
         let mut record = self.engine.get(&key::entry(index)).unwrap().unwrap().to_vec();
         let last = record.len() - 1;

@@ -1,8 +1,9 @@
-//! How far the log is durable, observable by whoever must stay behind it.
+//! Tracks the highest durable log index, and lets other threads wait for it.
 //!
-//! The state's flusher waits here: a layer goes to disk only when the log that made it is there. The index never claims an
-//! entry that is not synced, also when entries are cut off and others take their indexes: each cut opens a new epoch, and
-//! a sync of entries of an older one counts only as far as no cut since then went.
+//! The state's flusher waits here, because a write buffer may be written only after its log entries are
+//! durable. The index never covers an unsynced entry, even when the log is truncated and indexes are reused.
+//! Each truncation starts a new epoch, and a sync from an older epoch counts only up to the lowest truncation
+//! point since then.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,10 +11,10 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use tokio::time::Instant;
 
-/// Syncs whose ends are remembered.
+/// The number of recent syncs whose completion times are retained.
 const SYNCS_KEPT: usize = 64;
 
-/// Every entry of the log up to here is on disk. Starts at "none".
+/// The index up to which all log entries are durable. It is initially `None`.
 #[derive(Debug, Default)]
 pub struct FlushedIndex {
     state: Mutex<State>,
@@ -24,14 +25,15 @@ pub struct FlushedIndex {
 struct State {
     index: Option<u64>,
     epoch: u64,
-    /// The cuts that entries under way may have been hit by: the epoch that each opened, and the last entry that it left.
+    /// The truncations that may affect in-flight entries: the epoch that each one started, and the last index
+    /// that it kept.
     cuts: Vec<(u64, Option<u64>)>,
-    /// The last entries of the last syncs, and when these were over.
+    /// The last index and the completion time of each recent sync.
     syncs: VecDeque<(u64, Instant)>,
 }
 
 impl FlushedIndex {
-    /// For a state without a log below it.
+    /// Returns an index that covers every entry, for a state that is used without a log.
     pub fn everything() -> FlushedIndex {
         let flushed = FlushedIndex::default();
         flushed.raise(u64::MAX);
@@ -46,24 +48,25 @@ impl FlushedIndex {
         self.get() >= Some(index)
     }
 
-    /// Since when an entry is on disk, if it came there lately.
+    /// Returns the time at which an entry was synced, if that happened recently.
     pub fn since(&self, index: u64) -> Option<Instant> {
         self.state.lock().syncs.iter().find(|(last, _)| *last >= index).map(|(_, over)| *over)
     }
 
-    /// Waits until `index` is durable or `patience` is over; says whether it is.
+    /// Waits until `index` is durable or the timeout expires. Returns whether it is durable.
     pub fn wait(&self, index: u64, patience: Duration) -> bool {
         let mut state = self.state.lock();
         self.moved.wait_while_for(&mut state, |state| state.index < Some(index), patience);
         state.index >= Some(index)
     }
 
-    /// The epoch that an entry is written in, to be handed back with [`FlushedIndex::synced`].
+    /// Returns the current epoch. Pass it to [`FlushedIndex::record_sync`] once the entries written in it are
+    /// durable.
     pub(super) fn epoch(&self) -> u64 {
         self.state.lock().epoch
     }
 
-    /// Entries up to `index`, written in `epoch`, are on disk, and so is all that was written before them.
+    /// Records that the entries up to `index`, written in `epoch`, and all earlier writes are durable.
     pub(super) fn synced(&self, index: u64, epoch: u64) {
         let mut state = self.state.lock();
         state.cuts.retain(|(opened, _)| *opened > epoch);
@@ -77,14 +80,14 @@ impl FlushedIndex {
         self.moved.notify_all();
     }
 
-    /// Entries up to `index` are on disk, or are not needed any more because they were purged.
+    /// Records that the entries up to `index` are durable, or are no longer needed because they were purged.
     pub(in super::super) fn raise(&self, index: u64) {
         let mut state = self.state.lock();
         state.index = state.index.max(Some(index));
         self.moved.notify_all();
     }
 
-    /// Entries after `last` were cut off; others may take their indexes.
+    /// Records that the entries after `last` were truncated. New entries may reuse their indexes.
     pub(super) fn cut(&self, last: Option<u64>) {
         let mut state = self.state.lock();
         state.index = state.index.min(last);
@@ -108,7 +111,7 @@ mod tests {
         flushed.cut(Some(3));
         flushed.cut(Some(5));
         flushed.synced(9, before);
-        assert_eq!(flushed.get(), Some(3), "4 and 5 may be others by now");
+        assert_eq!(flushed.get(), Some(3), "entries 4 and 5 may have been replaced");
         flushed.synced(4, flushed.epoch());
         assert_eq!(flushed.get(), Some(4));
         flushed.cut(Some(2));

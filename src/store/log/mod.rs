@@ -1,8 +1,10 @@
-//! The Raft log: what openraft asks of a log, on a database of its own.
+//! The Raft log: openraft's log storage, implemented on a dedicated database.
 //!
-//! An append is readable when it returns, and then replicated while the log's thread writes it; it is acknowledged after
-//! the fsync. Whatever else changes the log takes the same way, in order. What the log promises: no holes, nothing acknowledged
-//! is lost, nothing is purged that the state has not made durable. What happens on failure: the process ends.
+//! An appended entry is readable immediately, so it is replicated while the writer thread stores it. It is
+//! acknowledged after the fsync. All other changes go through the same queue, in order.
+//!
+//! Invariants: the log has no gaps, acknowledged entries are never lost, and entries are purged only after
+//! the state has made their effects durable. Any failure aborts the process.
 
 mod disk;
 mod flushed;
@@ -42,21 +44,23 @@ use super::types::{Entry, LogId, Types, Vote};
 use crate::failpoint::failpoint;
 use crate::planted::{self, Bug};
 
-/// What one read for replication or for `apply` may take, decoded copies aside; one larger entry is still given.
+/// The size limit of one read for replication or `apply`, in encoded bytes. A single larger entry is still
+/// returned.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// Decoded entries kept in memory, by what they take on disk: decoded they take several times as much.
+/// The size limit of the cache of recent entries, in encoded bytes. Decoded entries take several times as
+/// much memory.
 const TAIL_BYTES_MAX: usize = 16 << 20;
-// What is not written yet is read from the tail.
+// Entries that are not written yet can only be read from the cache, so it must hold the whole write queue.
 const _: () = assert!(QUEUE_BYTES_MAX <= TAIL_BYTES_MAX);
 
-/// A handle to the log; clones share it. The last one to go syncs and closes it.
+/// A shared handle to the Raft log. Dropping the last clone syncs and closes the log.
 #[derive(Clone, Debug)]
 pub struct LogStore {
     inner: Arc<Inner>,
 }
 
 struct Inner {
-    // Dropped first: it joins the thread that still uses the disk.
+    // Dropped first, because it joins the thread that uses the disk.
     writer: Writer,
     disk: Arc<LogDisk>,
     memory: RwLock<Memory>,
@@ -66,24 +70,24 @@ struct Inner {
     appended_bytes: AtomicU64,
 }
 
-/// What readers and the writer agree on.
+/// The in-memory log state that readers and the writer share.
 #[derive(Debug)]
 struct Memory {
-    /// The index of the first entry that is or will be there.
+    /// The index of the first entry, or of the next entry if the log is empty.
     start: u64,
     purged: Option<LogId>,
     last: Option<LogId>,
     vote: Option<Vote>,
     tail: Tail,
-    /// How often entries were cut off, so that a reader notices that it read across a cut.
+    /// The number of truncations, which lets a reader detect a truncation during its read.
     cuts: u64,
 }
 
 impl LogStore {
-    /// Opens or creates the log in RocksDB in `path`. `state` says how far the state is durable, which bounds purging.
+    /// Opens or creates a RocksDB log in `path`. `state` is the state's durable index, which limits purging.
     ///
     /// # Errors
-    /// If the database cannot be opened, or the log has a hole or a damaged entry.
+    /// If the database cannot be opened, or the log has a gap or a damaged entry.
     #[cfg(feature = "server")]
     pub fn open(
         path: &std::path::Path,
@@ -93,10 +97,10 @@ impl LogStore {
         LogStore::open_on(super::engine::Engines::open_log(&super::RocksEngines, path)?, state, on_fatal)
     }
 
-    /// Takes the log in this database into use.
+    /// Opens the log that is stored in `engine`.
     ///
     /// # Errors
-    /// If the log has a hole or a damaged entry, or the disk fails.
+    /// If the log has a gap or a damaged entry, or the disk fails.
     pub fn open_on(
         engine: Arc<dyn LogEngine>,
         state: Arc<DurableIndex>,
@@ -139,13 +143,14 @@ impl LogStore {
         self.inner.disk.mark_recorded()
     }
 
-    /// The vote that was given last. The simulation watches that none is taken back.
+    /// Returns the last saved vote. The simulation checks that a vote never regresses.
     #[cfg(feature = "simulation")]
     pub fn promised(&self) -> Option<Vote> {
         self.inner.memory.read().vote
     }
 
-    /// Opens it for a test that wants to know what is durable: `before` each sync and `after` it, before anybody is told.
+    /// Opens the log with test hooks that run `before` and `after` each sync. Both run before any
+    /// acknowledgement.
     #[cfg(test)]
     pub(super) fn open_watched(
         engine: Arc<dyn LogEngine>,
@@ -162,8 +167,8 @@ impl LogStore {
         })
     }
 
-    /// The entries in `from..to` that are kept, as many as one bounded read gives; at least one if there is one. It may wait
-    /// for the disk.
+    /// Reads the retained entries in `from..to`, up to `READ_BYTES_MAX` bytes but at least one entry if any
+    /// exists. It may block on the disk.
     ///
     /// # Errors
     /// If the disk fails or the log is damaged.
@@ -171,12 +176,12 @@ impl LogStore {
         self.inner.read(from, to, READ_BYTES_MAX)
     }
 
-    /// How far the log is durable.
+    /// Returns the tracker of the highest durable log index.
     pub fn flushed_index(&self) -> &Arc<FlushedIndex> {
         &self.inner.flushed
     }
 
-    /// The last entry, or the last purged one if there is none after it.
+    /// Returns the last log id, or the last purged log id if the log is empty.
     pub fn last_log_id(&self) -> Option<LogId> {
         let memory = self.inner.memory.read();
         memory.last.or(memory.purged)
@@ -186,12 +191,12 @@ impl LogStore {
         self.inner.memory.read().purged
     }
 
-    /// Bytes appended since the log was opened: what a snapshot policy by bytes counts.
+    /// Returns the bytes appended since the log was opened, for the size-based snapshot policy.
     pub fn appended_bytes(&self) -> u64 {
         self.inner.appended_bytes.load(Ordering::Relaxed)
     }
 
-    /// The vote that was given last.
+    /// Returns the last saved vote.
     #[cfg(feature = "server")]
     pub(super) fn last_vote(&self) -> Option<Vote> {
         self.inner.memory.read().vote
@@ -205,12 +210,12 @@ impl LogStore {
         self.inner.disk.committed()
     }
 
-    /// What the log's database uses.
+    /// Returns the resource usage of the log database.
     pub fn usage(&self) -> DiskUsage {
         self.inner.disk.usage()
     }
 
-    /// Fsyncs since the log was opened.
+    /// Returns the number of fsyncs since the log was opened.
     pub fn syncs(&self) -> u64 {
         self.inner.writer.syncs()
     }
@@ -227,7 +232,8 @@ impl Debug for Inner {
 }
 
 impl Inner {
-    /// A log that does not fit together ends the process; where it does not, in tests, openraft is told and stops.
+    /// Reports an inconsistent log as a fatal error. In tests the handler returns, so openraft receives the
+    /// error and stops.
     fn checked<T>(&self, result: Result<T, LogError>) -> io::Result<T> {
         result.map_err(|error| {
             (self.on_fatal)(&error.to_string());
@@ -235,7 +241,7 @@ impl Inner {
         })
     }
 
-    /// Makes entries readable.
+    /// Adds entries to the in-memory cache, which makes them readable.
     fn append(&self, entries: Vec<Entry>, records: &[(u64, Bytes)]) -> Result<(), LogError> {
         let mut memory = self.memory.write();
         memory.check_follows(records)?;
@@ -247,7 +253,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Forgets the entries after `last`, and says how the disk does.
+    /// Removes the entries after `last` from memory, and returns the matching disk operation.
     fn cut(&self, last: Option<LogId>) -> Step {
         let mut memory = self.memory.write();
         let next = last.map_or(0, |last| last.index + 1);
@@ -260,7 +266,7 @@ impl Inner {
         Step::cut(next)
     }
 
-    /// Forgets the entries up to `upto`, and says how the disk does.
+    /// Removes the entries through `upto` from memory, and returns the matching disk operations.
     fn purge(&self, upto: LogId) -> Result<Vec<Step>, LogError> {
         let durable = self.state.get();
         if durable < Some(upto.index) {
@@ -276,12 +282,14 @@ impl Inner {
         Ok(steps)
     }
 
-    /// The entries in `from..to` that the log has, until they take more than `bytes_max`; at least one if there is one.
+    /// Reads the retained entries in `from..to`, up to `bytes_max` bytes but at least one entry if any
+    /// exists.
     fn read(&self, from: u64, to: u64, bytes_max: usize) -> Result<Vec<Entry>, LogError> {
         loop {
             let read = self.read_once(from, to, bytes_max)?;
             let memory = self.memory.read();
-            // A cut between the two halves of a read would look like a hole.
+            // A truncation between the cache read and the disk read would look like a gap, so retry in that
+            // case.
             if memory.cuts == read.cuts {
                 read.check(from.max(memory.start), bytes_max)?;
                 return Ok(read.entries);
@@ -292,10 +300,10 @@ impl Inner {
     fn read_once(&self, from: u64, to: u64, bytes_max: usize) -> Result<Read, LogError> {
         let (newest, from, disk_end, to, cuts) = {
             let memory = self.memory.read();
-            // On disk there may be more, which is yet to be deleted.
+            // The disk may still contain entries outside this range whose deletion is queued.
             let (from, to, cuts) = (from.max(memory.start), to.min(memory.end()), memory.cuts);
             let disk_end = memory.tail.first().unwrap_or(to).min(to);
-            // A bounded read that begins on disk ends there; the next one begins in the tail.
+            // A bounded read that starts on disk also ends there. The next read then starts in the cache.
             let wanted = from >= disk_end || bytes_max == usize::MAX;
             let newest = if wanted { memory.tail.read(from, to, bytes_max) } else { Vec::new() };
             (newest, from, disk_end, to, cuts)
@@ -307,16 +315,17 @@ impl Inner {
     }
 }
 
-/// What a read found, before it is believed.
+/// The result of a read that has not been checked for gaps yet.
 struct Read {
     entries: Vec<Entry>,
-    /// Where the log ended at that time, or the read was to end.
+    /// The exclusive end of the read: the requested end, or the end of the log at that time if it is lower.
     to: u64,
     cuts: u64,
 }
 
 impl Read {
-    /// Only what was purged, before `start`, and what did not fit may be missing.
+    /// Checks for gaps. Only purged entries (before `start`) and entries beyond the size limit may be
+    /// missing.
     fn check(&self, start: u64, bytes_max: usize) -> Result<(), LogError> {
         let first = self.entries.first().map(|entry| entry.log_id.index);
         let mut expected = first.map_or(start, |first| first.min(start));
@@ -335,12 +344,13 @@ impl Read {
 }
 
 impl Memory {
-    /// After the last index.
+    /// Returns the index after the last entry.
     fn end(&self) -> u64 {
         self.last.map_or(self.start, |last| last.index + 1)
     }
 
-    /// Entries are consecutive. The first one of a new log may be any, which only openraft's test suite makes use of.
+    /// Checks that the records continue the log without a gap. A new log may start at any index, which only
+    /// openraft's test suite relies on.
     fn check_follows(&mut self, records: &[(u64, Bytes)]) -> Result<(), LogError> {
         let Some((first, _)) = records.first() else { return Ok(()) };
         if self.last.is_none() && self.purged.is_none() {
@@ -373,7 +383,8 @@ impl RaftLogReader<Types> for LogStore {
         Ok(self.inner.read(start, end, READ_BYTES_MAX)?)
     }
 
-    /// In bounded reads, so that a long outage does not bring the whole log into memory.
+    /// Streams entries in bounded reads, so that catching up after a long outage does not load the whole log
+    /// into memory.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -417,13 +428,14 @@ impl RaftLogStorage<Types> for LogStore {
         }
         let (done, synced) = oneshot::channel();
         self.inner.writer.write(vec![Step::vote(vote)], Then::Voted { term: vote.leader_id.term, done });
-        synced.await.map_err(|_| io::Error::other("the log's thread is gone"))??;
+        synced.await.map_err(|_| io::Error::other("the log writer thread has stopped"))??;
         failpoint!("vote::after_save");
         self.inner.memory.write().vote = Some(*vote);
         Ok(())
     }
 
-    /// It only saves work after a restart, so it goes along with what is appended next.
+    /// The committed log id only saves work after a restart, so it is written with the next batch and needs
+    /// no sync of its own.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         self.inner.writer.write_later(Step::committed(committed.as_ref()));
         Ok(())
@@ -453,7 +465,7 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(())
     }
 
-    /// Not waited for: whatever is appended next comes after it on disk.
+    /// Does not wait for the disk, because the queue writes later appends after the truncation.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         failpoint!("log::before_truncate");
         self.inner.writer.write(vec![self.inner.cut(last_log_id)], Then::TruncatedAfter(last_log_id));
@@ -473,7 +485,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 }
 
-/// A range of indexes as its first and the one after its last.
+/// Converts an index range to an inclusive start and an exclusive end.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let from = match range.start_bound() {
         Bound::Included(index) => *index,

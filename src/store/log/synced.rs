@@ -1,12 +1,13 @@
-//! The sync record: a small file outside the log's database that states how far the log was synced.
+//! The sync record: a small file outside the log database that stores how far the log was synced.
 //!
-//! A log that ends early looks the same after a torn write as after the loss of synced data. The record tells them apart, because
-//! it is never ahead of what is durable:
+//! A log that ends early looks the same after a torn write as after the loss of synced data. The record
+//! distinguishes the two cases, because it is never ahead of the durable log:
 //!
-//! - It is raised after each fsync of the log, before anything is acknowledged. That write is not synced, so a commit pays no
-//!   second fsync. A power cut may leave an older record, which is still true.
-//! - It is lowered, and synced, before the log is truncated.
-//! - It is synced when the term rises, so it has the term of every vote that left this node.
+//! - It is raised after each fsync of the log, before any acknowledgement. That write is not synced, so a
+//!   commit needs no second fsync. A power cut may leave an older record, which is still a valid lower
+//!   bound.
+//! - It is lowered and synced before the log is truncated.
+//! - It is synced when the term rises, so it covers the term of every vote that this node has sent.
 
 use std::fs::{self, File};
 use std::io;
@@ -28,7 +29,7 @@ const VERSION: u8 = 1;
 /// Version, term, a flag and the last log id. With its checksum it fits in one sector, which disks write atomically.
 const BODY_BYTES: usize = 1 + 8 + 1 + 16;
 
-/// What the log is known to have made durable.
+/// The term and the last entry that the log is known to have made durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in super::super) struct Synced {
     /// The term of the last vote.
@@ -37,7 +38,7 @@ pub(in super::super) struct Synced {
     pub(in super::super) last: Option<LogId>,
 }
 
-/// A change of the log that the record follows.
+/// A change to the log that the sync record tracks.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Event {
     Appended(LogId),
@@ -62,7 +63,7 @@ struct RecordFile {
 }
 
 impl Synced {
-    /// `None` if there is no record, as in a directory of an older release.
+    /// Reads the sync record. Returns `None` if there is none, as in a directory written by an older release.
     ///
     /// # Errors
     /// `InvalidData` if the record is damaged.
@@ -122,14 +123,14 @@ impl SyncRecord {
                 if shared.is_dirty.swap(false, Ordering::AcqRel)
                     && let Err(error) = shared.file.sync_data()
                 {
-                    tracing::warn!(%error, "the log's sync record could not be synced");
+                    tracing::warn!(%error, "failed to sync the log's sync record");
                 }
             }
         })?;
         Ok(SyncRecord { file, written: synced, _running: running })
     }
 
-    /// Call it before `events` are written to the log.
+    /// Applies the truncations among `events`. Call it before `events` are written to the log.
     pub(super) fn lower(&mut self, events: &[Event]) -> io::Result<()> {
         let truncations = events.iter().filter(|event| matches!(event, Event::TruncatedAfter(_)));
         let lowered = truncations.copied().fold(self.written, Synced::after);
@@ -140,7 +141,7 @@ impl SyncRecord {
         self.file.file.sync_data()
     }
 
-    /// Call it after `events` are durable in the log, and before they are acknowledged.
+    /// Applies `events`. Call it after they are durable in the log, and before they are acknowledged.
     pub(super) fn raise(&mut self, events: &[Event]) -> io::Result<()> {
         let raised = events.iter().copied().fold(self.written, Synced::after);
         let is_new_term = raised.term != self.written.term;

@@ -1,11 +1,13 @@
-//! The newest entries, decoded and in memory: replication to each follower and `apply` read every entry once, moments
-//! after it was appended, and should meet neither disk nor decoder.
+//! An in-memory cache of the newest log entries, in decoded form.
+//!
+//! Replication to each follower and `apply` read every entry shortly after it is appended. The cache spares
+//! them the disk read and the decoding.
 
 use std::collections::VecDeque;
 
 use super::super::types::Entry;
 
-/// Consecutive entries up to the last one of the log, bounded by bytes.
+/// A contiguous suffix of the log with a size limit in bytes.
 #[derive(Debug)]
 pub(super) struct Tail {
     entries: VecDeque<Sized>,
@@ -24,38 +26,38 @@ impl Tail {
         Tail { entries: VecDeque::new(), bytes: 0, bytes_max }
     }
 
-    /// The index of the oldest entry in here.
+    /// Returns the index of the oldest cached entry.
     pub(super) fn first(&self) -> Option<u64> {
         self.entries.front().map(|sized| sized.entry.log_id.index)
     }
 
-    /// Lets the oldest go, so that entries of `bytes` fit; those may be more than the bound, and then are all there is.
+    /// Evicts the oldest entries until `bytes` more fit. If `bytes` exceeds the limit, the cache is emptied.
     pub(super) fn make_room(&mut self, bytes: usize) {
         while self.bytes + bytes > self.bytes_max && self.pop_front() {}
     }
 
-    /// Appends the next entry, which takes `bytes` on disk.
+    /// Appends the next entry. `bytes` is its encoded size.
     pub(super) fn push(&mut self, entry: Entry, bytes: usize) {
         self.bytes += bytes;
         self.entries.push_back(Sized { entry, bytes });
     }
 
-    /// Forgets the entries after `last`.
+    /// Removes the entries after `last`.
     pub(super) fn cut(&mut self, last: Option<u64>) {
         while self.entries.back().is_some_and(|sized| Some(sized.entry.log_id.index) > last) {
-            let dropped = self.entries.pop_back().expect("the back was just seen");
+            let dropped = self.entries.pop_back().expect("the loop condition found a last entry");
             self.bytes -= dropped.bytes;
         }
     }
 
-    /// Forgets the entries up to `index`.
+    /// Removes the entries through `index`.
     pub(super) fn purge(&mut self, index: u64) {
         while self.first().is_some_and(|first| first <= index) {
             self.pop_front();
         }
     }
 
-    /// The entries in `from..to` that are in here, until they take more than `bytes_max`; at least one.
+    /// Returns the cached entries in `from..to`, up to `bytes_max` bytes but at least one entry.
     pub(super) fn read(&self, from: u64, to: u64, bytes_max: usize) -> Vec<Entry> {
         let Some(first) = self.first() else { return Vec::new() };
         let skip = usize::try_from(from.saturating_sub(first)).unwrap_or(usize::MAX);
@@ -103,13 +105,13 @@ mod tests {
         assert_eq!(tail.first(), Some(5));
         assert_eq!(read(&tail, 6, 9, 1000), [6, 7, 8]);
         assert_eq!(read(&tail, 6, 9, 20), [6, 7]);
-        assert_eq!(read(&tail, 6, 9, 1), [6], "one entry is always given");
+        assert_eq!(read(&tail, 6, 9, 1), [6], "a read must return at least one entry");
         tail.cut(Some(7));
         tail.purge(5);
         assert_eq!(read(&tail, 0, 100, 1000), [6, 7]);
         tail.cut(None);
         assert_eq!((tail.first(), tail.bytes), (None, 0));
         tail.make_room(100);
-        assert_eq!(tail.bytes, 0, "what is larger than the bound has it for itself");
+        assert_eq!(tail.bytes, 0, "an oversized batch must evict all other entries");
     }
 }

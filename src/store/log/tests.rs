@@ -1,4 +1,4 @@
-//! The log on a disk that misbehaves: syncs that wait, syncs that fail, records that are damaged or gone.
+//! Tests the log on a faulty disk: slow syncs, failed syncs, and damaged or missing records.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -49,14 +49,14 @@ fn nothing_is_acknowledged_before_its_sync_and_one_sync_serves_all_that_is_queue
         let (done, mut first) = Types::oneshot();
         log.append(blanks(0..1), IOFlushed::signal(done)).await.unwrap();
         inside.recv().unwrap();
-        // The first sync is under way; these gather behind it.
+        // The first sync is in progress, so these appends form the next batch.
         let mut later = Vec::new();
         for index in 1..10 {
             let (done, synced) = Types::oneshot();
             log.append(blanks(index..index + 1), IOFlushed::signal(done)).await.unwrap();
             later.push(synced);
         }
-        assert_eq!(log.try_get_log_entries(0..10).await.unwrap().len(), 10, "readable at once");
+        assert_eq!(log.try_get_log_entries(0..10).await.unwrap().len(), 10, "appended entries must be readable immediately");
         assert_eq!((first.try_recv().is_ok(), log.flushed_index().get()), (false, None));
         go.send(()).unwrap();
         first.await.unwrap().unwrap();
@@ -85,10 +85,10 @@ fn a_failed_sync_ends_the_process_and_acknowledges_nothing_ever_again() {
             synced.await.unwrap().unwrap_err();
         }
         log.save_vote(&Vote::new(2, 1)).await.unwrap_err();
-        assert_eq!(log.read_vote().await.unwrap(), None, "a vote that is not durable is not given");
-        assert_eq!((log.flushed_index().get(), log.syncs()), (None, 1), "a failed sync is not tried again");
+        assert_eq!(log.read_vote().await.unwrap(), None, "a vote must not be visible before it is durable");
+        assert_eq!((log.flushed_index().get(), log.syncs()), (None, 1), "a failed sync must not be retried");
     });
-    assert_eq!(*fatal.lock(), ["the log could not be synced: the disk is on fire"]);
+    assert_eq!(*fatal.lock(), ["failed to sync the Raft log: the disk is on fire"]);
 }
 
 fn damaged(dir: &Path, damage: impl FnOnce(&LogDisk)) -> LogError {
@@ -107,15 +107,15 @@ fn damaged(dir: &Path, damage: impl FnOnce(&LogDisk)) -> LogError {
 fn a_log_with_a_hole_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let error = damaged(dir.path(), |disk| disk.lose(7));
-    assert_eq!(error.to_string(), "the log has a hole: entry 7 is missing, the next one is 8");
+    assert_eq!(error.to_string(), "the log has a gap: expected entry 7, found entry 8");
     let dir = tempfile::tempdir().unwrap();
     let error = damaged(dir.path(), |disk| disk.lose(5));
-    assert_eq!(error.to_string(), "the log has a hole: entry 5 is missing, the next one is 6");
+    assert_eq!(error.to_string(), "the log has a gap: expected entry 5, found entry 6");
 }
 
 #[test]
 fn a_log_with_a_damaged_entry_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let error = damaged(dir.path(), |disk| disk.damage(12));
-    assert_eq!(error.to_string(), "entry 12 of the log is damaged: its checksum is wrong");
+    assert_eq!(error.to_string(), "log entry 12 is damaged: checksum mismatch");
 }

@@ -1,13 +1,13 @@
-//! One thread that writes the log and makes it durable: it takes all that is queued, writes it at once, syncs once, and
-//! answers in order.
+//! The log writer thread, which implements group commit: it writes all queued operations as one batch, syncs
+//! once, and completes the requests in order.
 //!
-//! Everything goes through the same queue, so that nothing overtakes. While one sync runs the next batch gathers: a busy log
-//! pays few syncs, an idle one does not linger. A write or a sync that fails ends the process; should the process survive it,
-//! as in a test, everything queued and everything later fails.
+//! All changes go through one queue, so they cannot be reordered. The next batch accumulates while a sync
+//! runs, so a busy log needs few syncs and an idle log adds no delay. A failed write or sync aborts the
+//! process. If the process survives, as in a test, all queued and later requests fail.
 //!
-//! What was measured and gains nothing: allocating log files first or overwriting old ones (a write of 700 bytes and its sync take 0.5
-//! to 0.6 ms either way), a lower priority for this thread, waking it only after the followers were sent the entry, and a follower that
-//! syncs where it receives.
+//! These alternatives were measured and gained nothing: preallocating or recycling WAL files (a 700-byte
+//! write and its sync take 0.5 to 0.6 ms either way), lowering this thread's priority, waking it only after
+//! the entry was sent to the followers, and syncing on a follower's receiving thread.
 
 use std::fmt;
 use std::io;
@@ -27,17 +27,18 @@ use super::synced::{Event, SyncRecord};
 use crate::failpoint::failpoint;
 use crate::planted::{self, Bug};
 
-/// Bytes that may wait to be written and synced; beyond it `append` waits, and with it the leader's admission.
+/// The maximum number of bytes waiting to be written and synced. Beyond it `append` waits, which applies
+/// backpressure to the leader's admission control.
 pub(super) const QUEUE_BYTES_MAX: usize = 16 << 20;
-/// Room is counted in these, since a semaphore's permits are few.
+/// The number of queued bytes that one semaphore permit stands for, because the number of permits is limited.
 const ROOM_UNIT: usize = 1024;
 
 /// Makes everything written so far durable.
 pub(super) type SyncFn = Box<dyn Fn(&LogDisk) -> Result<(), String> + Send>;
 
-/// What follows when something is durable.
+/// The action to take once a write is durable.
 pub(super) enum Then {
-    /// Entries up to `last`, appended in `epoch`, are acknowledged.
+    /// Acknowledges the entries up to `last`, which were appended in `epoch`.
     Appended {
         last: Option<LogId>,
         epoch: u64,
@@ -48,7 +49,7 @@ pub(super) enum Then {
         term: u64,
         done: oneshot::Sender<io::Result<()>>,
     },
-    /// `chore` is more work on the disk.
+    /// Runs `cleanup`, which frees the disk space of the purged entries.
     Purged {
         upto: LogId,
         chore: Box<dyn FnOnce() + Send>,
@@ -67,7 +68,8 @@ impl Then {
     }
 }
 
-/// The queue's sending end. Dropping it writes and syncs what is queued and joins the thread.
+/// The sending end of the write queue. Dropping it writes and syncs the queued operations and joins the
+/// thread.
 pub(super) struct Writer {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
@@ -76,7 +78,7 @@ pub(super) struct Writer {
 struct Shared {
     queue: Mutex<Queue>,
     wake: Condvar,
-    /// The same for a task, where there is no thread.
+    /// Replaces `wake` when the writer runs as a task instead of a thread.
     bell: Notify,
     room: Semaphore,
     syncs: AtomicU64,
@@ -87,19 +89,20 @@ struct Shared {
 struct Queue {
     steps: Vec<Step>,
     thens: Vec<Then>,
-    /// What goes along with the next steps, or is written at the end.
+    /// Deferred operations, which are written with the next batch or at shutdown.
     later: Vec<Step>,
     closed: bool,
 }
 
-/// What is written and synced at once.
+/// The operations that are written and synced together.
 struct Batch {
     steps: Vec<Step>,
     thens: Vec<Then>,
 }
 
 impl Queue {
-    /// All that is queued; empty while there is nothing to do.
+    /// Takes all queued work. The batch is empty if only deferred operations are waiting and the queue is
+    /// still open.
     fn take(&mut self) -> Batch {
         let mut steps = Vec::new();
         if !self.thens.is_empty() || self.closed {
@@ -129,7 +132,7 @@ impl Writer {
         Ok(Writer { shared, thread: Some(thread) })
     }
 
-    /// The same as a task of the runtime, which ends with it.
+    /// Like [`Writer::start`], but runs the writer as a task that ends with the runtime.
     pub(super) fn start_task(
         disk: &Arc<LogDisk>,
         sync: SyncTask,
@@ -147,16 +150,17 @@ impl Writer {
         *self.shared.record.lock() = Some(record);
     }
 
-    /// Waits until `bytes` more may be queued. What it gives goes into [`Then::Appended`].
+    /// Waits until `bytes` more may be queued. Returns the number of permits to pass in
+    /// [`Completion::Appended`].
     pub(super) async fn room(&self, bytes: usize) -> u32 {
         let units = bytes.clamp(1, QUEUE_BYTES_MAX).div_ceil(ROOM_UNIT);
-        let units = u32::try_from(units).expect("the queue's bound in units fits");
+        let units = u32::try_from(units).expect("the queue's permit count fits in a u32");
         let permit = self.shared.room.acquire_many(units).await.expect("the semaphore is never closed");
         permit.forget();
         units
     }
 
-    /// Writes `steps`, after all that was queued before, and makes them durable.
+    /// Queues operations to be written and synced after all earlier ones.
     pub(super) fn write(&self, steps: Vec<Step>, then: Then) {
         let mut queue = self.shared.queue.lock();
         queue.steps.extend(steps);
@@ -166,14 +170,14 @@ impl Writer {
         self.shared.bell.notify_one();
     }
 
-    /// Writes `step` when there is something else to write, unless another one takes its place until then.
+    /// Defers an operation until the next batch. A later deferred operation on the same key replaces it.
     pub(super) fn write_later(&self, step: Step) {
         let mut queue = self.shared.queue.lock();
         queue.later.retain(|earlier| !earlier.is_replaced_by(&step));
         queue.later.push(step);
     }
 
-    /// How many syncs there were.
+    /// Returns the number of syncs so far.
     pub(super) fn syncs(&self) -> u64 {
         self.shared.syncs.load(Ordering::Relaxed)
     }
@@ -185,7 +189,7 @@ impl Drop for Writer {
         self.shared.wake.notify_one();
         self.shared.bell.notify_one();
         if let Some(thread) = self.thread.take() {
-            thread.join().unwrap_or_else(|_| tracing::error!("the log's thread panicked"));
+            thread.join().unwrap_or_else(|_| tracing::error!("the log writer thread panicked"));
         }
     }
 }
@@ -257,7 +261,7 @@ impl Worker {
         }
     }
 
-    /// What is to be written next; `None` when the queue is closed and empty.
+    /// Waits for the next batch. Returns `None` when the queue is closed and empty.
     fn next(&self) -> Option<Batch> {
         let mut queue = self.shared.queue.lock();
         self.shared.wake.wait_while(&mut queue, |queue| queue.thens.is_empty() && !queue.closed);
@@ -279,11 +283,10 @@ impl Worker {
         }
         let updated = self.shared.record.lock().as_mut().map(update);
         if let Some(Err(error)) = updated {
-            self.fail(format!("the log's sync record could not be written: {error}"));
+            self.fail(format!("failed to write the log's sync record: {error}"));
         }
     }
 
-    /// Whether what was written is to be synced.
     fn syncs(&self) -> bool {
         self.failed.is_none() && !planted::is(Bug::LogNotSynced)
     }
@@ -291,7 +294,7 @@ impl Worker {
     fn synced(&mut self, result: Result<(), String>) {
         self.shared.syncs.fetch_add(1, Ordering::Relaxed);
         if let Err(error) = result {
-            self.fail(format!("the log could not be synced: {error}"));
+            self.fail(format!("failed to sync the Raft log: {error}"));
         }
     }
 
@@ -311,7 +314,7 @@ impl Worker {
                 done.io_completed(result);
             }
             Then::Voted { done, .. } => {
-                // The vote's caller may be gone with its raft; the vote is durable all the same.
+                // The caller may be gone because Raft has shut down. The vote is durable regardless.
                 let _ = done.send(result);
             }
             Then::Purged { chore, .. } => chore(),

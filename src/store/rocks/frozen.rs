@@ -1,4 +1,4 @@
-//! The state as it was at one moment, for whoever reads much of it while more is written.
+//! A point-in-time view of the state (a RocksDB snapshot), for long reads that run concurrently with writes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ impl Frozen<'_> {
             return Ok(Vec::new());
         }
         let mut options: ReadOptions = range(from, to);
-        // Lists are long: what they read must not push out what writers look for.
+        // Long listings must not evict the blocks that writers need from the block cache.
         options.fill_cache(false);
         self.corruption.watch(raw_rows(self.rows.iterator_opt(mode, options), limit))
     }

@@ -1,9 +1,11 @@
-//! Files of rows that are all gone are given back as they are, unread, where the database would read them to find that nothing is
-//! left of them.
+//! Deletes SST files that contain only purged rows, without the compaction that would otherwise have to read
+//! them.
 //!
-//! Rows are forgotten about in the order in which they came, so what is gone of a table is mostly one range that grows with each
-//! layer. All files within it go, also those that hide rows of files that reach beyond it. So something else has to hide these: a
-//! range in the memtable and its write-ahead log. In a file it would not do, since a merge may cut that into pieces, which go too.
+//! Rows are purged roughly in insertion order, so the purged part of a table is mostly one key range that
+//! grows with each write buffer. All files inside that range are deleted, including files whose tombstones
+//! hide rows of files that extend beyond the range. Those rows must stay hidden, so a range tombstone is
+//! first written to the memtable and its WAL. A tombstone in an SST file would not be enough, because
+//! compaction may split it into files that are then deleted too.
 
 use std::collections::BTreeMap;
 
@@ -12,22 +14,23 @@ use rocksdb::{DB, ReadOptions, WriteBatch, WriteOptions};
 use super::failed;
 use crate::machine::BaseError;
 
-/// Runs end a little out of their order, so a row may hold a range up for a layer. After so many it is taken for one that stays.
+/// Runs finish slightly out of order, so a row may block a range from growing for one write buffer. After
+/// this many buffers the row is assumed to be long-lived, and a new range starts after it.
 const HELD_UP_MAX: usize = 2;
-/// To give files back takes some syncs, which fewer bytes are not worth.
+/// The minimum total file size that is worth deleting, since deleting files costs several syncs.
 const WORTH_BYTES: usize = 256 << 10;
 
-/// From a key up to but without another one.
+/// A key range with an inclusive start and an exclusive end.
 pub(super) type Range = (Vec<u8>, Vec<u8>);
 
-/// Where each table is being forgotten.
+/// The growing range of purged rows in each table.
 #[derive(Debug, Default)]
 pub(super) struct Gone(BTreeMap<u8, Growing>);
 
 #[derive(Debug)]
 struct Growing {
     range: Range,
-    /// The layers since it grew last.
+    /// The number of write buffers since the range last grew.
     held_up: usize,
 }
 
@@ -36,7 +39,8 @@ impl Growing {
         Growing { range: (key.to_vec(), key.to_vec()), held_up: 0 }
     }
 
-    /// All that is empty now from its start on, if that is more than before; `cleared` is what a layer cleared of its table.
+    /// Extends the range up to the first remaining row, and returns the range if it grew. `cleared` holds the
+    /// ranges that a write buffer deleted in this table.
     fn grow(&mut self, db: &DB, cleared: &[Range]) -> Result<Option<Range>, BaseError> {
         let Some((last, limit)) = cleared.last() else { return Ok(None) };
         let end = first_row(db, &self.range.0, limit)?;
@@ -54,7 +58,8 @@ impl Growing {
 }
 
 impl Gone {
-    /// The database has a layer that cleared these ranges, in their order. Gives the ranges that are empty and have files to give back.
+    /// Updates the ranges after a write buffer has deleted the sorted ranges in `cleared`. Returns the empty
+    /// ranges, provided that they contain enough files to be worth deleting.
     pub(super) fn after(&mut self, db: &DB, cleared: &[Range]) -> Result<Vec<Range>, BaseError> {
         let mut empty = Vec::new();
         for cleared in cleared.chunk_by(|one, other| one.0[0] == other.0[0]) {
@@ -65,7 +70,8 @@ impl Gone {
     }
 }
 
-/// Hides all that files have of empty ranges, whatever becomes of the files, until the memtable is flushed.
+/// Writes synced range tombstones for the empty ranges. Until the memtable is flushed, they hide all rows in
+/// those ranges regardless of which files are deleted.
 pub(super) fn cover(db: &DB, empty: &[Range]) -> Result<(), BaseError> {
     let mut batch = WriteBatch::default();
     empty.iter().for_each(|(from, to)| batch.delete_range(from, to));
@@ -74,14 +80,15 @@ pub(super) fn cover(db: &DB, empty: &[Range]) -> Result<(), BaseError> {
     db.write_opt(batch, &durably).map_err(failed)
 }
 
-/// Gives back the files within ranges that are [covered](cover).
+/// Deletes the SST files inside the ranges. Call [`write_range_tombstones`] for them first.
 pub(super) fn give_back(db: &DB, covered: Vec<Range>) -> Result<(), BaseError> {
     let ranges = covered.into_iter().map(|(from, to)| (from, last_before(to)));
     let mut ranges = ranges.filter(|(from, last)| from <= last);
     ranges.try_for_each(|(from, last)| db.delete_file_in_range(from, last).map_err(failed))
 }
 
-/// A key before this one, and hardly any other between them: the database counts the end as a part of the range.
+/// Returns a key just before `key`, because RocksDB treats the end of the range as inclusive. Hardly any key
+/// lies between the two.
 fn last_before(mut key: Vec<u8>) -> Vec<u8> {
     match key.pop() {
         Some(0) | None => {}
@@ -90,7 +97,7 @@ fn last_before(mut key: Vec<u8>) -> Vec<u8> {
     key
 }
 
-/// The first key from `from` on; `limit`, if there is none before that.
+/// Returns the first key in `from..limit`, or `limit` if there is none.
 fn first_row(db: &DB, from: &[u8], limit: &[u8]) -> Result<Vec<u8>, BaseError> {
     let mut options = ReadOptions::default();
     options.set_iterate_upper_bound(limit);
@@ -101,7 +108,7 @@ fn first_row(db: &DB, from: &[u8], limit: &[u8]) -> Result<Vec<u8>, BaseError> {
     Ok(rows.key().unwrap_or(limit).to_vec())
 }
 
-/// What the files take that lie wholly within one of the ranges.
+/// Returns the total size of the SST files that lie entirely inside one of the ranges.
 fn bytes_within(db: &DB, ranges: &[Range]) -> Result<usize, BaseError> {
     let files = db.live_files().map_err(failed)?.into_iter().filter(|file| {
         let ends = file.start_key.as_ref().zip(file.end_key.as_ref());

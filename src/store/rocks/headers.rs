@@ -1,4 +1,4 @@
-//! Keeps RocksDB from hanging on a damaged write-ahead log or manifest.
+//! Keeps RocksDB from hanging on a damaged WAL or manifest.
 //!
 //! RocksDB 11.8 loops forever on a record header whose type belongs to recycled files. Raftsman never recycles files, so such a
 //! header is damage or a torn write. Its type is changed to one that fails the record's checksum, which RocksDB handles.
@@ -17,7 +17,8 @@ const HEADER_BYTES: usize = 7;
 const RECYCLED_TYPES: [u8; 6] = [5, 6, 7, 8, 11, 131];
 const INVALID_TYPE: u8 = 100;
 
-/// Call it before the database in `dir` is opened. The directory need not exist.
+/// Invalidates record headers of the recycled types. Call it before the database in `dir` is opened. The
+/// directory need not exist.
 pub(super) fn invalidate_recycled(dir: &Path) -> io::Result<()> {
     if !dir.exists() {
         return Ok(());
@@ -41,7 +42,8 @@ fn invalidate_in(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The position of the first such type. RocksDB skips the rest of a block after a bad record.
+/// Returns the offset of the first recycled record type in a block. RocksDB skips the rest of a block after a
+/// bad record.
 fn recycled_type_in(block: &[u8]) -> Option<usize> {
     let mut at = 0;
     while let Some(&[.., low, high, kind]) = block.get(at..at + HEADER_BYTES) {

@@ -1,5 +1,5 @@
-//! All rows of a new database at once: written as table files in the order of their keys, which go to its lowest level as they
-//! are. A million jobs take seconds.
+//! Bulk-loads a new database. The rows are written in key order as SST files, which are ingested into the
+//! lowest level unchanged. Loading a million jobs takes seconds.
 
 use std::fs;
 use std::path::Path;
@@ -10,12 +10,13 @@ use super::failed;
 use crate::machine::{BaseError, RawRow};
 use crate::store::files::remove_dir;
 
-/// Where the files are made; RocksDB does not look into directories.
+/// The subdirectory in which the files are built. RocksDB ignores subdirectories.
 const DIR: &str = "loading";
-/// Of keys and rows in one file: compressed it is about as large as the database makes its own.
+/// The uncompressed bytes of keys and rows per file. After compression, a file is about as large as RocksDB's
+/// own SST files.
 const FILE_BYTES: usize = 4 << 20;
 
-/// Takes over rows that come in the order of their keys; durable when it returns.
+/// Loads rows that arrive in key order. They are durable on return.
 pub(super) fn load(
     db: &DB,
     options: &Options,
@@ -38,7 +39,7 @@ fn write(
     rows: &mut dyn Iterator<Item = Result<RawRow, BaseError>>,
 ) -> Result<Vec<std::path::PathBuf>, BaseError> {
     let mut files = Vec::new();
-    // A table of the machine has files of its own, as everywhere in this database.
+    // Each table of the state machine gets its own files, as elsewhere in this database.
     let (mut writer, mut table, mut bytes) = (None, None, 0);
     for row in rows {
         let (key, row) = row?;

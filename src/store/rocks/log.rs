@@ -1,7 +1,8 @@
-//! The log's records in RocksDB: one column family, its write-ahead log synced on demand.
+//! Stores the Raft log in RocksDB, in one column family whose WAL is synced on demand.
 //!
-//! An entry goes to disk twice: into the write-ahead log, and into a blob file where it stays until it is purged. Only its key is
-//! merged. What else is written or removed meanwhile, a sync waits behind.
+//! An entry is written twice: to the WAL, and to a blob file where it stays until it is purged. Compaction
+//! rewrites only its key. This matters because an fsync has to wait for any other writes and file deletions
+//! in progress.
 
 use std::fmt;
 use std::path::Path;
@@ -18,18 +19,18 @@ use super::{MANIFEST_BYTES_MAX, ONE_TABLE_A_FILE, files, headers, usage};
 use crate::process::FileShares;
 use crate::store::engine::{Change, DiskUsage, EngineError, LogEngine, Records};
 
-/// The size of its files. To write one of 64 MiB, or to remove one where the file system discards, holds up every sync for tenths of
-/// a second; between small ones syncs have their turn.
+/// The size of memtables and files. Writing a 64 MiB file, or deleting one on a file system with discard
+/// enabled, stalls every fsync for tenths of a second. With small files, fsyncs can run in between.
 const FILE_BYTES: usize = 8 << 20;
-/// What may wait in memory for a disk that is behind.
+/// The number of memtables that may wait in memory while the disk is behind.
 const BUFFERS: i32 = 32;
-/// From this size on a record lies in a blob file. The vote and the other marks must be smaller: they stay for long, and so would
-/// their file and all later ones.
+/// Records of at least this size are stored in blob files. The vote and the other metadata must be smaller:
+/// they are long-lived, and would keep their blob file and all later ones from being deleted.
 const BLOB_BYTES_MIN: u64 = 256;
 
 pub(super) struct RocksLog {
     db: Arc<DB>,
-    /// Who removes purged files, or did so last.
+    /// The most recently started thread that deletes purged files.
     remover: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -89,14 +90,15 @@ impl LogEngine for RocksLog {
         self.db.flush_wal(true).map_err(failed)
     }
 
-    /// On a thread of its own: it is hundreds of megabytes, and who asks is the one who syncs.
+    /// Deletes the files on a separate thread, because they hold hundreds of megabytes and the caller is the
+    /// log writer thread.
     fn give_back(&self, from: &[u8], to: &[u8]) {
         let kept = |error: &dyn fmt::Display| {
-            tracing::warn!(%error, "purged files of the log are kept until the next compaction");
+            tracing::warn!(%error, "failed to delete purged log files; they remain until the next compaction");
         };
         let (db, from, to) = (Arc::clone(&self.db), from.to_vec(), to.to_vec());
         let remove = move || db.delete_file_in_range(from, to).unwrap_or_else(|error| kept(&error));
-        // One after the other; purges are minutes apart.
+        // Run one deletion at a time. Purges are minutes apart, so this rarely waits.
         self.wait_for_remover();
         let remover = thread::Builder::new().name("log-purge".into()).spawn(remove);
         *self.remover.lock() = remover.inspect_err(|error| kept(error)).ok();
@@ -104,7 +106,7 @@ impl LogEngine for RocksLog {
 }
 
 impl Drop for RocksLog {
-    /// The database is closed when this returns, and can be opened again.
+    /// Ensures that the database is closed on return, so that it can be opened again.
     fn drop(&mut self) {
         self.wait_for_remover();
     }
@@ -143,7 +145,8 @@ pub(super) fn options() -> Options {
     options.set_enable_blob_files(true);
     options.set_min_blob_size(BLOB_BYTES_MIN);
     options.set_avoid_unnecessary_blocking_io(true);
-    // Entries are purged before they need an order; late compaction and high limits keep appends from stalling.
+    // Entries are purged before they would need compaction. A late compaction trigger and high limits keep
+    // appends from stalling.
     options.set_level_zero_file_num_compaction_trigger(8);
     options.set_level_zero_slowdown_writes_trigger(64);
     options.set_level_zero_stop_writes_trigger(128);
@@ -154,8 +157,9 @@ pub(super) fn options() -> Options {
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Error);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-    // The marks change with each batch, and would have all entries in their file merged with them.
-    options.get_options_from_string(ONE_TABLE_A_FILE).expect("an option of this version of RocksDB")
+    // The metadata changes with every batch. If it shared a file with entries, each compaction of it would
+    // rewrite them too.
+    options.get_options_from_string(ONE_TABLE_A_FILE).expect("this RocksDB version supports the SST partitioner option")
 }
 
 #[cfg(test)]
@@ -168,7 +172,7 @@ mod tests {
         [&b"e"[..], &index.to_be_bytes()].concat()
     }
 
-    /// The blob files, by their names.
+    /// Returns the sorted names of the blob files.
     fn blobs(dir: &Path) -> Vec<String> {
         let names = crate::store::files::names(dir).unwrap().into_iter();
         names.filter(|name| name.ends_with(".blob")).collect()
@@ -193,7 +197,7 @@ mod tests {
         let written = blobs(dir.path());
         log.db.compact_range::<&[u8], &[u8]>(None, None);
         assert_eq!((blobs(dir.path()), written.len()), (written.clone(), 6));
-        assert!(log.usage().sst_bytes > 60 * RECORD_BYTES as u64, "they are counted");
+        assert!(log.usage().sst_bytes > 60 * RECORD_BYTES as u64, "the usage must include blob files");
 
         log.write(&[Change::DeleteRange(&key(0), &key(30))]).unwrap();
         log.give_back(&key(0), &key(29));

@@ -1,25 +1,28 @@
-//! Many rows at once. What is wanted together mostly lies together, as jobs do that were submitted one after the other: so one
-//! walk along the keys finds them, which opens each block of a table once. Where they lie apart they are looked up one by one.
+//! Reads many rows at once.
+//!
+//! Rows that are requested together usually have adjacent keys, such as jobs that were submitted
+//! consecutively. One iterator pass finds them and opens each SST block only once. If the keys turn out to be
+//! scattered, the remaining rows are fetched with point lookups.
 
 use rocksdb::{DB, DBRawIterator, Error, ErrorKind, ReadOptions, Snapshot};
 
-/// Fewer are not worth a walk.
+/// The minimum number of keys for which an iterator pays off.
 const WALK_KEYS: usize = 16;
-/// So many rows further on the next one may be without being sought anew.
+/// The number of rows to step over before seeking to the next key instead.
 const STEPS: usize = 4;
-/// Deleted rows that a step may pass: there can be millions in a row.
+/// The number of tombstones that one iterator step may skip. There can be millions of consecutive tombstones.
 const DELETED_ROWS: u64 = 64;
-/// Keys that may be sought anew before it is judged whether they lie apart.
+/// The number of seeks that are allowed before the keys may be considered scattered.
 const SOUGHT: usize = 4;
 
-/// What rows are read from: the database as it is, or as it was at one moment.
+/// A source of rows: the live database or a RocksDB snapshot.
 pub(super) trait Source {
     fn one(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error>;
     fn some<'k>(&self, keys: impl Iterator<Item = &'k Vec<u8>>) -> Vec<Result<Option<Vec<u8>>, Error>>;
     fn walk(&self, options: ReadOptions) -> DBRawIterator<'_>;
 }
 
-/// The database, and options that need not be made anew for each row.
+/// The live database, with read options that are reused for every row.
 impl Source for (&DB, &ReadOptions) {
     fn one(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         self.0.get_opt(key, self.1)
@@ -48,7 +51,7 @@ impl Source for Snapshot<'_> {
     }
 }
 
-/// The rows under these keys, in the order of the keys.
+/// Returns the row of each key, in the same order as `keys`.
 pub(super) fn get_many(source: &impl Source, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Error> {
     if keys.len() < WALK_KEYS {
         return source.some(keys.iter()).into_iter().collect();
@@ -74,7 +77,7 @@ pub(super) fn get_many(source: &impl Source, keys: &[Vec<u8>]) -> Result<Vec<Opt
 struct Walk<'a, S> {
     source: &'a S,
     place: DBRawIterator<'a>,
-    /// How many keys were not a few steps further on.
+    /// The number of keys that required a seek.
     sought: usize,
 }
 
@@ -85,7 +88,7 @@ impl<'a, S: Source> Walk<'a, S> {
         Walk { source, place: source.walk(options), sought: 0 }
     }
 
-    /// The keys come in their order.
+    /// Returns the row of `key`. Keys must be passed in ascending order.
     fn row(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         for _ in 0..STEPS {
             if self.place.key().is_none_or(|at| at >= key) {

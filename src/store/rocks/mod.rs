@@ -1,8 +1,9 @@
-//! The state's tables in RocksDB: one column family, and no write-ahead log but for what is [gone](gone).
+//! Stores the state's tables in RocksDB, in one column family. The WAL is used only for the range tombstones
+//! of [`gone`].
 //!
-//! A batch is durable only when the memtable that took it was flushed; until then the Raft log has it. One batch is never
-//! parted, since with one column family a flush takes whole batches in their order. A large layer takes no memtable: see
-//! [`Incoming`].
+//! A batch is durable only after its memtable is flushed; until then it is recovered from the Raft log. A
+//! batch is never split, because with one column family a flush covers whole batches in order. Large write
+//! buffers bypass the memtable: see [`SstIngester`].
 
 mod frozen;
 mod gone;
@@ -36,22 +37,25 @@ pub(super) use log::reconstruct_log;
 use many::get_many;
 use tables::Incoming;
 
-/// Twice what is written between two flushes, so that RocksDB does not flush on its own.
+/// The memtable size. It is twice the amount written between two explicit flushes, so that RocksDB does not
+/// flush on its own.
 const WRITE_BUFFER_BYTES: usize = 128 << 20;
-/// Blocks of tables that reads keep in memory.
+/// The size of the cache of SST blocks.
 const BLOCK_CACHE_BYTES: usize = 64 << 20;
-/// What a walk along all rows reads from disk at a time.
+/// The read-ahead size for full scans.
 const READ_AHEAD_BYTES: usize = 1 << 20;
-/// About one in a hundred looks for an absent key reads a block in vain.
+/// Gives a Bloom filter false positive rate of about 1%.
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
-/// The part of a memtable that its own filter takes: most looks for a new task key end there.
+/// The size of a memtable's Bloom filter, relative to the memtable. Most lookups of a new task key end at
+/// that filter.
 const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
 
-/// A database notes each file that comes or goes, 15 MB a day at 1,000 jobs a second, and reads all that when it is opened. From
-/// this size on, or six times what its files need, it begins anew. RocksDB's own choice is a gigabyte.
+/// RocksDB's manifest records every file that is added or removed (15 MB a day at 1,000 jobs/s), and is read
+/// in full at startup. RocksDB starts a new manifest at this size, or at six times the size needed for the
+/// live files. Its default is 1 GiB.
 const MANIFEST_BYTES_MAX: usize = 2 << 20;
 
-/// What a JobTracker runs on.
+/// The RocksDB storage engines, which a JobTracker uses in production.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RocksEngines;
 
@@ -77,44 +81,51 @@ impl Engines for RocksEngines {
     }
 }
 
-/// Files that are open at a time in a database that is only looked into.
+/// The maximum number of open files of a read-only database.
 const READER_FILES: i32 = 128;
-/// Rows are written and merged in their order far more often than one is looked for.
+/// The SST block size. It is large because rows are written and compacted sequentially far more often than
+/// they are looked up.
 const BLOCK_BYTES: usize = 16 << 10;
-/// So many table files that overlap others may wait until they are merged; each layer leaves a few small ones.
+/// The number of level-0 files that triggers a compaction. Each write buffer adds a few small ones.
 const NEW_FILES: i32 = 16;
-/// When more of them wait than merging can keep up with, writes slow down, and stop in the end.
+/// The numbers of level-0 files at which writes slow down and stop, because compaction cannot keep up.
 const SLOW_FROM_NEW_FILES: i32 = 48;
 const STOP_AT_NEW_FILES: i32 = 80;
-/// Small enough that what one layer deletes is most of the files that are merged with it.
+/// The target SST file size. It is small enough that the rows deleted by one write buffer make up most of the
+/// files compacted with it.
 const TABLE_BYTES: u64 = 1 << 20;
-/// Files that lie across several tables would overlap, and be merged with, all that is new in them.
-/// In RocksDB's own words, since the binding has no setter for it.
+/// Splits SST files at table boundaries. A file that spanned several tables would overlap, and be compacted
+/// with, all new rows of those tables. This is an option string because the Rust binding has no setter for
+/// it.
 const ONE_TABLE_A_FILE: &str = "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}";
-/// The highest level keeps so much of what could not go to the lowest one at once, which are deletions above all, and each of the
-/// four below it more by this factor. The more there may be, the later they give room back; the less, the fewer are merged
-/// together. Up to a million forgotten jobs stay on disk like this, 330 MB with payloads of 200 bytes.
+/// The target size of level 1. Each of the four levels below it is larger by `UPPER_LEVEL_FACTOR`. These
+/// levels hold the data that could not be ingested directly into the lowest level, mostly tombstones. Larger
+/// levels free disk space later; smaller levels compact fewer tombstones at a time. With these values up to a
+/// million purged jobs remain on disk, or 330 MB with 200-byte payloads.
 ///
-/// Judge a change here by the rows that are merged, which `ldb manifest_dump` tells, and not by bytes: a task key takes eight bytes
-/// there, a deletion three. Fewer or larger levels merge more rows, since task keys in random order stay where every deletion meets them.
-/// A limit in bytes a second, and compactions that begin later, change nothing that can be measured. Threads of a lower priority fall
-/// behind under full load: then they merge three times as much, and layers wait for them for a second.
+/// Evaluate a change by the number of compacted rows (see `ldb manifest_dump`), not by bytes: a task key
+/// takes eight bytes there and a tombstone three. Fewer or larger levels compact more rows, because randomly
+/// ordered task keys stay in levels where every tombstone overlaps them. A rate limit and a later compaction
+/// trigger had no measurable effect. Low-priority compaction threads fall behind under full load: they then
+/// compact three times as much, and write buffers wait a second for them.
 ///
-/// Tests have a hundredth of the rows, and are to see deletions reach the lowest level.
+/// Tests have a hundredth of the rows and use a smaller value, so that their tombstones reach the lowest
+/// level.
 const UPPER_LEVEL_BYTES: u64 = if cfg!(test) { 32 << 10 } else { 4 << 20 };
 const UPPER_LEVEL_FACTOR: f64 = 2.0;
 
-/// One generation of the state on disk. Its directory goes away with it once it is obsolete.
+/// The RocksDB database of one generation of the state. Once it is marked obsolete, dropping it deletes its
+/// directory.
 pub struct RocksBase {
-    // Closed before its directory goes.
+    // Declared first, so that the database is closed before its directory is deleted.
     db: DB,
     options: Options,
-    /// For single rows. Making it anew takes about as long as such a look.
+    /// Reused for point lookups, because creating the options takes about as long as a lookup.
     reading: ReadOptions,
     incoming: Mutex<Incoming>,
-    /// Held by whoever flushes the memtable beside the one who writes layers.
+    /// Also held during a checkpoint, which flushes the memtable concurrently with the flusher thread.
     gone: Mutex<Gone>,
-    /// Shared with whoever reads the rows of an earlier moment.
+    /// Cloned by every point-in-time view, so that the reference count shows whether any view is open.
     readers: Arc<()>,
     corruption: Corruption,
     dir: OwnedDir,
@@ -149,7 +160,8 @@ impl RocksBase {
 
     fn open_for_reading(dir: &Path) -> Result<RocksBase, BaseError> {
         let (mut options, incoming) = (options(), Incoming::below(dir));
-        // The database in use has its share of them; a walk along all rows needs one of each level.
+        // The live database already uses the state's share of file descriptors. A full scan needs only one
+        // open file per level.
         options.set_max_open_files(READER_FILES);
         let db = DB::open_for_read_only(&options, dir, false).map_err(failed)?;
         Ok(RocksBase::of(db, options, incoming, dir))
@@ -170,7 +182,8 @@ impl RocksBase {
         }
     }
 
-    /// Gives back the files of which nothing is left since a layer came; what it cannot now goes with the next one.
+    /// Deletes the SST files that a write buffer has emptied. Files that cannot be deleted now are deleted
+    /// after a later buffer.
     fn give_back(&self, layer: &Layer) -> Result<(), BaseError> {
         let Some(mut gone) = self.gone.try_lock() else { return Ok(()) };
         let empty = gone.after(&self.db, &layer.cleared().collect::<Vec<_>>())?;
@@ -178,11 +191,11 @@ impl RocksBase {
             return Ok(());
         }
         gone::cover(&self.db, &empty)?;
-        // Whoever reads the rows of a moment before that may still need the files.
+        // An older point-in-time view may still need the files.
         if Arc::strong_count(&self.readers) == 1 { gone::give_back(&self.db, empty) } else { Ok(()) }
     }
 
-    /// For keys and rows that are no machine's.
+    /// Writes arbitrary keys and values, which need not be valid rows of the state machine.
     #[cfg(test)]
     pub(super) fn write_bytes(&self, changes: Vec<(Vec<u8>, Option<bytes::Bytes>)>) -> Result<(), BaseError> {
         let mut batch = WriteBatch::default();
@@ -217,7 +230,8 @@ impl RocksBase {
 
 impl StateEngine for RocksBase {
     fn write(&self, layer: &Layer) -> Result<(), BaseError> {
-        // A batch that grows by doubling copies itself, and touches fresh pages each time.
+        // Preallocate, because a batch that grows by doubling copies itself and touches fresh pages each
+        // time.
         let mut batch = WriteBatch::with_capacity_bytes(layer.bytes());
         layer.cleared().for_each(|(from, to)| batch.delete_range(from, to));
         layer.each_encoded(|key, row| {
@@ -231,7 +245,7 @@ impl StateEngine for RocksBase {
     }
 
     fn write_durably(&self, layer: &Layer) -> Result<(), BaseError> {
-        // What is in memory is older, and must not be durable later.
+        // The memtable holds older writes, which must become durable first.
         self.flush()?;
         self.incoming.lock().add(&self.db, &self.options, layer)?;
         self.give_back(layer)
@@ -256,7 +270,7 @@ impl StateEngine for RocksBase {
         load::load(&self.db, &self.options, rows)
     }
 
-    /// Tables are linked, not copied.
+    /// SST files are hard-linked, not copied.
     fn checkpoint(&self, to: &Path) -> Result<(), BaseError> {
         let _flushing = self.gone.lock();
         Checkpoint::new(&self.db).and_then(|checkpoint| checkpoint.create_checkpoint(to)).map_err(failed)
@@ -295,7 +309,7 @@ impl Base for RocksBase {
     fn each(&self, from: &[u8], to: &[u8], tell: &mut Told<'_>) -> Result<(), BaseError> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(to);
-        // Nobody asks for all of them again soon.
+        // A full scan is not repeated soon, so its blocks are not worth caching.
         options.fill_cache(false);
         options.set_readahead_size(READ_AHEAD_BYTES);
         self.corruption.watch(tell_rows(self.db.raw_iterator_opt(options), from, usize::MAX, tell))
@@ -306,7 +320,7 @@ impl Base for RocksBase {
             return Ok(());
         }
         let mut options = range(from, to);
-        // They are about to be forgotten, and would push out of the cache what is still wanted.
+        // These rows are about to be purged, and would evict useful blocks from the cache.
         options.fill_cache(false);
         self.corruption.watch(tell_rows(self.db.raw_iterator_opt(options), from, limit, tell))
     }
@@ -316,13 +330,14 @@ impl Base for RocksBase {
     }
 
     fn frozen(&self) -> Arc<dyn Base + '_> {
-        // First: who gives files back sees it, or its snapshot has nothing of them.
+        // Register the reader before taking the snapshot. Then a concurrent file deletion either sees the
+        // reader, or affects only rows that the snapshot does not contain.
         let reader = Arc::clone(&self.readers);
         Arc::new(Frozen { rows: self.db.snapshot(), corruption: &self.corruption, _reader: reader })
     }
 }
 
-/// Reads from the first key up to but without the second.
+/// Returns read options for the keys in `from..to`.
 fn range(from: &[u8], to: &[u8]) -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_iterate_lower_bound(from);
@@ -359,14 +374,14 @@ impl fmt::Debug for RocksBase {
     }
 }
 
-/// What RocksDB counts anyway; what it does not tell is 0.
+/// Reads the usage from RocksDB's properties. An unavailable property counts as 0.
 fn usage(db: &DB) -> DiskUsage {
-    let tell = |property: &str| db.property_int_value(property).ok().flatten().unwrap_or(0);
+    let property = |name: &str| db.property_int_value(name).ok().flatten().unwrap_or(0);
     DiskUsage {
-        memtable_bytes: tell("rocksdb.cur-size-all-mem-tables"),
-        block_cache_bytes: tell("rocksdb.block-cache-usage"),
-        sst_bytes: tell("rocksdb.total-sst-files-size") + tell("rocksdb.total-blob-file-size"),
-        pending_compaction_bytes: tell("rocksdb.estimate-pending-compaction-bytes"),
+        memtable_bytes: property("rocksdb.cur-size-all-mem-tables"),
+        block_cache_bytes: property("rocksdb.block-cache-usage"),
+        sst_bytes: property("rocksdb.total-sst-files-size") + property("rocksdb.total-blob-file-size"),
+        pending_compaction_bytes: property("rocksdb.estimate-pending-compaction-bytes"),
     }
 }
 
@@ -374,7 +389,7 @@ fn failed(error: rocksdb::Error) -> BaseError {
     BaseError::Storage(error.into_string())
 }
 
-/// As RocksDB counts them.
+/// Converts a share of the file descriptors to the type of RocksDB's `max_open_files`.
 fn files(share: u64) -> i32 {
     i32::try_from(share).unwrap_or(i32::MAX)
 }
@@ -402,17 +417,18 @@ fn options() -> Options {
     options.set_target_file_size_base(TABLE_BYTES);
     options.set_max_background_jobs(2);
     options.set_bytes_per_sync(1 << 20);
-    // Whoever applies entries may be the last to read a file, and must not be the one who removes it.
+    // The thread that applies entries may be the last reader of a file, and must not block on deleting it.
     options.set_avoid_unnecessary_blocking_io(true);
-    // Old runs are read once more, in their order and from disk, when they are forgotten: the system reads ahead of that.
+    // Retention cleanup reads old runs from disk sequentially, which benefits from the kernel's read-ahead.
     options.set_advise_random_on_open(false);
     options.set_max_open_files(files(FileShares::now().state));
     options.set_max_manifest_file_size(MANIFEST_BYTES_MAX);
-    // A broken record in the write-ahead log must not pass for its end: deleted rows would come back. The state is rebuilt instead.
+    // A broken WAL record must not be mistaken for the end of the WAL, or deleted rows would reappear. The
+    // state is rebuilt instead.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Error);
-    options.get_options_from_string(ONE_TABLE_A_FILE).expect("an option of this version of RocksDB")
+    options.get_options_from_string(ONE_TABLE_A_FILE).expect("this RocksDB version supports the SST partitioner option")
 }
 
 #[cfg(test)]
@@ -421,7 +437,8 @@ mod tests {
 
     #[test]
     fn the_notes_of_files_that_came_and_went_do_not_grow_for_ever() {
-        // The note of a file has its first and its last key.
+        // A file's manifest record contains its first and last key, so large keys make the manifest grow
+        // quickly.
         const KEY_BYTES: usize = 64 << 10;
         for options in [options(), log::options()] {
             let dir = tempfile::tempdir().unwrap();

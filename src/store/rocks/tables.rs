@@ -1,13 +1,15 @@
-//! A large layer as RocksDB's own table files. They are sorted already, so there is nothing to sort in a memtable, and what is
-//! newer than all that the database has goes to its lowest level at once, where nothing compacts it again.
+//! Writes a large write buffer as SST files and ingests them into RocksDB.
 //!
-//! A file's place follows from its first and its last key. So a table of which a layer has many rows has files of its own, and
-//! among them one for what is beyond all older rows, as most new ones are in tables by ids and times. The others share files,
-//! which overlap the older ones and are soon merged with them: apart they would stay, thousands of them, and each has to be
-//! opened to be read.
+//! The rows are already sorted, so they need no memtable. A file whose keys follow all existing keys goes
+//! directly to the lowest level, where it is not compacted again.
 //!
-//! No two files of a layer may overlap. If any do, RocksDB puts each one above all that came before it, so that new rows begin at
-//! the highest level and are written anew on their way down.
+//! A file's level depends on its first and last key. A table with many rows in the buffer therefore gets its
+//! own files, including one for the keys beyond all older rows; most new rows of tables keyed by id or time
+//! belong there. The other tables share files, which overlap older files and are soon compacted with them.
+//! Separate small files would accumulate by the thousand, and each would have to be opened for reads.
+//!
+//! The files of one buffer must not overlap. Otherwise RocksDB places each file above all earlier ones, so
+//! new rows start at the top level and are rewritten on their way down.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,21 +22,21 @@ use super::gone::Range;
 use crate::machine::{BaseError, Layer};
 use crate::store::files::remove_dir;
 
-/// Where tables are written before the database takes them over; RocksDB does not look into directories.
+/// The subdirectory in which SST files are built before ingestion. RocksDB ignores subdirectories.
 const DIR: &str = "incoming";
-/// From so many rows of a table on they have files of their own.
+/// A table with at least this many rows in a write buffer gets its own files.
 const OWN_FILES_ROWS: usize = 4_096;
 
-/// Adds layers to one database.
+/// Ingests write buffers into one database.
 pub(super) struct Incoming {
     dir: PathBuf,
-    /// The last key that was new in each table with files of its own, since the database was opened.
+    /// The highest new key since the database was opened, for each table that has its own files.
     last: BTreeMap<u8, Vec<u8>>,
-    /// Where the last range of each table began.
+    /// The start of the last deleted range of each table.
     last_cleared: BTreeMap<u8, Vec<u8>>,
 }
 
-/// What belongs into one file.
+/// The kind of rows that one SST file holds. The `u8` identifies the table.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Part {
     /// Tables with few rows.
@@ -45,17 +47,17 @@ enum Part {
 }
 
 impl Incoming {
-    /// For the database in `dir`.
+    /// Creates an ingester for the database in `dir`.
     pub(super) fn below(dir: &Path) -> Incoming {
         Incoming { dir: dir.join(DIR), last: BTreeMap::new(), last_cleared: BTreeMap::new() }
     }
 
-    /// Removes what a crash left, while nobody else has the database open.
+    /// Removes files left by a crash. No other process may have the database open.
     pub(super) fn clear(&self) {
         remove_dir(&self.dir);
     }
 
-    /// Adds all of a layer or, after a crash, nothing. It is durable then.
+    /// Ingests a write buffer atomically. It is durable on return.
     pub(super) fn add(&mut self, db: &DB, options: &Options, layer: &Layer) -> Result<(), BaseError> {
         fs::create_dir_all(&self.dir).map_err(|error| BaseError::Storage(error.to_string()))?;
         let files = self.write(options, layer)?;
@@ -80,7 +82,8 @@ impl Incoming {
                 has_own_files = layer.len_of(table) >= OWN_FILES_ROWS;
             }
             let part = match files.part {
-                // A range takes nothing from its own file, just as rows of a layer came after what it cleared.
+                // A range tombstone does not delete rows of its own file. That matches the write buffer,
+                // whose rows are newer than its deleted ranges.
                 Some(part) if key < &files.cleared_to[..] => part,
                 before if has_own_files => self.part_after(before, table, key, row.is_none()),
                 Some(_) | None => Part::Shared,
@@ -96,7 +99,7 @@ impl Incoming {
         files.finish()
     }
 
-    /// What goes in ranges, table by table, each in the order in which they begin.
+    /// Returns the buffer's deleted ranges, grouped by table and sorted by start key.
     fn cleared(&mut self, layer: &Layer) -> Vec<Vec<Range>> {
         let mut by_table = BTreeMap::<u8, Vec<Range>>::new();
         layer.cleared().for_each(|range| by_table.entry(range.0[0]).or_default().push(range));
@@ -110,7 +113,8 @@ impl Incoming {
         by_table.into_values().collect()
     }
 
-    /// Where a row of a table with files of its own belongs that comes after one of `part`.
+    /// Chooses the file kind for a row of a table that has its own files. The first argument is the kind of
+    /// the previous row.
     fn part_after(&self, part: Option<Part>, table: u8, key: &[u8], is_deleted: bool) -> Part {
         if part == Some(Part::New(table)) || self.last.get(&table).is_none_or(|last| &last[..] < key) {
             Part::New(table)
@@ -122,22 +126,23 @@ impl Incoming {
     }
 }
 
-/// A range right after a key, in which there can be none. It makes a file of ranges overlap the one before it, so that they are
-/// merged. Only then does RocksDB learn how much they take away; alone, each is a small file that it leaves where it is for a month.
+/// Returns a range directly after `key` that cannot contain any row. It makes a file of range tombstones
+/// overlap the previous one, so that they are compacted together. Only then does RocksDB learn how much data
+/// they delete. In isolation each is a small file that RocksDB leaves in place for a month.
 fn nothing_after(mut key: Vec<u8>) -> Range {
     key.push(0);
     let end = [&key[..], &[0]].concat();
     (key, end)
 }
 
-/// The files of one layer, written in the order of their keys.
+/// Writes the SST files of one write buffer in key order.
 struct Files<'a> {
     writer: SstFileWriter<'a>,
     dir: PathBuf,
     paths: Vec<PathBuf>,
-    /// What the file is for that is written now.
+    /// The kind of the file that is currently open.
     part: Option<Part>,
-    /// Where the last range ends: its file reaches that far.
+    /// The end of the last range tombstone. Its file extends to that key.
     cleared_to: Vec<u8>,
 }
 
@@ -161,7 +166,7 @@ impl<'a> Files<'a> {
         .map_err(failed)
     }
 
-    /// All ranges of one table.
+    /// Writes all range tombstones of one table.
     fn clear(&mut self, ranges: &[Range]) -> Result<(), BaseError> {
         for (from, to) in ranges {
             self.turn_to(Part::Deleted(from[0]))?;
@@ -221,7 +226,7 @@ mod tests {
         for round in 0..8_u64 {
             let new = (round * rows..(round + 1) * rows)
                 .map(|number| (job(number), Some(Row::Finished(Vec::new()))));
-            // Of the oldest ones, one goes by itself between two ranges.
+            // Among the oldest rows, one is deleted individually between two deleted ranges.
             let old = round.checked_sub(2).map(|old| old * rows);
             let ranges =
                 old.into_iter().flat_map(|old| [(job(old), job(old + 50)), (job(old + 60), job(old + rows))]);
@@ -242,7 +247,7 @@ mod tests {
         base.db.set_options(&[("disable_auto_compactions", "true")]).unwrap();
         let rows = OWN_FILES_ROWS as u64;
         let row = || Row::Mark(std::iter::repeat_with(|| fastrand::u8(..)).take(100).collect());
-        // Where forgetting has come to, in the middle of a file. A row before that goes a layer later.
+        // The purge boundary lies in the middle of a file. One row before it is purged a write buffer later.
         let front = |round: u64| (round * rows).saturating_sub(5 * rows / 2).max(STAYS + 1);
         let late = |round: u64| front(round) - 20;
         for round in 0..ROUNDS {
@@ -255,10 +260,10 @@ mod tests {
         }
         let large = base.db.live_files().unwrap().iter().filter(|file| file.size > 100 << 10).count();
         assert!(large <= 5, "{large} of {ROUNDS} files are left");
-        // What a crash leaves: the memtable is not flushed.
+        // Simulate a crash by copying the files without flushing the memtable.
         let crashed = tempfile::tempdir().unwrap();
         for file in fs::read_dir(dir.path()).unwrap().flatten().filter(|file| file.path().is_file()) {
-            // What is given back may be removed just now.
+            // A file may be deleted concurrently.
             let _ = fs::copy(file.path(), crashed.path().join(file.file_name()));
         }
         let left = (0..=STAYS).chain([late(ROUNDS - 1)]).chain(front(ROUNDS - 1)..ROUNDS * rows);

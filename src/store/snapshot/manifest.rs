@@ -1,4 +1,4 @@
-//! What a snapshot consists of: its position, its membership, and each file's name, size and checksum.
+//! The snapshot manifest: the last log id, the membership, and the name, size and checksum of each file.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -12,13 +12,13 @@ use super::super::encoding;
 use super::super::files;
 use super::super::types::SnapshotMeta;
 
-/// The manifest's file name; RocksDB has none like it.
+/// The manifest's file name. It cannot collide with a RocksDB file.
 pub(in super::super) const MANIFEST: &str = "RAFTSMAN-SNAPSHOT";
-/// The format of the manifest.
+/// The format version of the manifest.
 const VERSION: u8 = 1;
-/// A file name's length.
+/// The maximum length of a file name.
 pub(super) const NAME_BYTES_MAX: usize = 64;
-/// How much is read at a time to compute a checksum.
+/// The buffer size for computing a file's checksum.
 const READ_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl FileEntry {
         self.name.ends_with(".sst")
     }
 
-    /// The checksum of this table in `dir`, if `path` is a hard link to the same file.
+    /// Returns the checksum of this SST file in `dir`, if `path` is a hard link to the same file.
     fn crc_if_same(&self, dir: &Path, path: &Path) -> Option<u32> {
         let (ours, theirs) = (fs::metadata(dir.join(&self.name)).ok()?, fs::metadata(path).ok()?);
         let same = (ours.dev(), ours.ino(), ours.len()) == (theirs.dev(), theirs.ino(), theirs.len());
@@ -47,13 +47,14 @@ impl FileEntry {
     }
 }
 
-/// A state has one table file for each MiB, so lookups by name must not scan the list.
+/// Indexes files by name. A state has one SST file per MiB, so lookups must not scan the list.
 pub(super) fn by_name(files: &[FileEntry]) -> BTreeMap<&str, &FileEntry> {
     files.iter().map(|file| (file.name.as_str(), file)).collect()
 }
 
 impl Manifest {
-    /// Describes the files in `dir`. Checksums of tables that `previous` has too are taken over: it is the same file.
+    /// Builds a manifest for the files in `dir`. Checksums of SST files that are shared with `previous` are
+    /// reused.
     pub(in super::super) fn describe(
         dir: &Path,
         meta: SnapshotMeta,
@@ -68,7 +69,7 @@ impl Manifest {
             let crc = known.map_or_else(|| checksum(&path), Ok)?;
             Ok(FileEntry { name, bytes, crc })
         };
-        // RocksDB's chatter; looking into a snapshot leaves some.
+        // Skip RocksDB's info logs, which are also created by opening a snapshot read-only.
         let names = files::names(dir)?.into_iter().filter(|name| !name.starts_with("LOG"));
         let files = names.map(describe).collect::<io::Result<Vec<_>>>()?;
         Ok(Manifest { meta, files })
@@ -84,7 +85,7 @@ impl Manifest {
             .map_err(|problem| io::Error::new(io::ErrorKind::InvalidData, problem))
     }
 
-    /// Checks that all files are there with their sizes and checksums.
+    /// Checks that every file exists and has the recorded size and checksum.
     pub(super) fn verify(&self, dir: &Path) -> io::Result<()> {
         for file in &self.files {
             let path = dir.join(&file.name);
@@ -102,9 +103,9 @@ impl Manifest {
         let mut out = BytesMut::new();
         out.put_u8(VERSION);
         let meta = encoding::encode_snapshot_meta(&self.meta);
-        out.put_u32(u32::try_from(meta.len()).expect("a membership is far below 4 GiB"));
+        out.put_u32(u32::try_from(meta.len()).expect("an encoded membership is far below 4 GiB"));
         out.put_slice(&meta);
-        out.put_u32(u32::try_from(self.files.len()).expect("there are not that many files"));
+        out.put_u32(u32::try_from(self.files.len()).expect("the number of files fits in a u32"));
         for file in &self.files {
             out.put_u8(u8::try_from(file.name.len()).expect("RocksDB's file names are short"));
             out.put_slice(file.name.as_bytes());
@@ -116,14 +117,14 @@ impl Manifest {
     }
 
     pub(in super::super) fn decode(mut bytes: Bytes) -> Result<Manifest, String> {
-        let body = bytes.len().checked_sub(4).ok_or("it is too short")?;
+        let body = bytes.len().checked_sub(4).ok_or("the manifest is truncated")?;
         let crc = bytes.split_off(body).get_u32();
         if crc != crc32fast::hash(&bytes) {
-            return Err("its checksum is wrong".into());
+            return Err("manifest checksum mismatch".into());
         }
         match take(&mut bytes, 1)?.get_u8() {
             VERSION => {}
-            other => return Err(format!("version {other} is not known")),
+            other => return Err(format!("unknown manifest version {other}")),
         }
         let length = take(&mut bytes, 4)?.get_u32() as usize;
         let meta =
@@ -142,7 +143,7 @@ fn take_file(bytes: &mut Bytes) -> Result<FileEntry, String> {
 }
 
 fn take(bytes: &mut Bytes, length: usize) -> Result<Bytes, String> {
-    if bytes.len() >= length { Ok(bytes.split_to(length)) } else { Err("it is too short".into()) }
+    if bytes.len() >= length { Ok(bytes.split_to(length)) } else { Err("the manifest is truncated".into()) }
 }
 
 fn checksum(path: &Path) -> io::Result<u32> {
@@ -184,8 +185,8 @@ mod tests {
         for at in 0..bytes.len() {
             let mut damaged = bytes.to_vec();
             damaged[at] ^= 0x10;
-            assert!(Manifest::decode(Bytes::from(damaged)).is_err(), "byte {at} counts");
-            assert!(Manifest::decode(bytes.slice(..at)).is_err(), "{at} bytes are not enough");
+            assert!(Manifest::decode(Bytes::from(damaged)).is_err(), "damage at byte {at} must be detected");
+            assert!(Manifest::decode(bytes.slice(..at)).is_err(), "truncation to {at} bytes must be detected");
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Snapshots: a directory of RocksDB's files with a manifest that says what they are, and how one travels.
+//! Raft snapshots. A snapshot is a directory of RocksDB files plus a manifest that lists them.
 //!
-//! A snapshot never changes. Whoever holds its handle keeps its files: a newer snapshot takes over its place, not its
-//! directory, so that a transfer under way ends with what it began. Its manifest is written last and checked first.
+//! A snapshot is immutable, and its files exist as long as a handle to it does. A newer snapshot gets a new
+//! directory, so a transfer in progress can finish with the old files. The manifest is written last and
+//! verified first.
 
 mod manifest;
 mod transfer;
@@ -21,7 +22,7 @@ use super::fatal::OnFatal;
 use super::files::{self, OwnedDir};
 use super::types::SnapshotMeta;
 
-/// A complete snapshot, pinned: its files stay as long as a clone of the handle does.
+/// A handle to a complete snapshot. The files are retained as long as any clone of the handle exists.
 #[derive(Clone, Debug)]
 pub struct SnapshotData {
     inner: Arc<Inner>,
@@ -34,7 +35,7 @@ struct Inner {
     guard: OnceLock<Guard>,
 }
 
-/// What a node's own snapshot needs to check itself while it is sent.
+/// The dependencies that a local snapshot needs to verify itself while it is sent.
 struct Guard {
     engines: Arc<dyn Engines>,
     on_fatal: OnFatal,
@@ -47,12 +48,12 @@ impl fmt::Debug for Guard {
 }
 
 impl SnapshotData {
-    /// What openraft knows it by.
+    /// Returns openraft's metadata: the last log id and the membership.
     pub fn meta(&self) -> &SnapshotMeta {
         &self.inner.manifest.meta
     }
 
-    /// The size of all its files.
+    /// Returns the total size of the snapshot's files.
     pub fn bytes(&self) -> u64 {
         self.inner.manifest.files.iter().map(|file| file.bytes).sum()
     }
@@ -61,7 +62,7 @@ impl SnapshotData {
         self.inner.dir.path()
     }
 
-    /// Reads it in chunks, for sending it.
+    /// Returns a reader that yields the snapshot in chunks, for sending it to another node.
     ///
     /// # Errors
     /// If the manifest cannot be read.
@@ -80,7 +81,7 @@ impl SnapshotData {
         Ok(SnapshotData::new(OwnedDir::kept(path.to_owned()), manifest))
     }
 
-    /// From now on, damage that is found while the snapshot is sent stops the node.
+    /// Enables verification during transfers. Damage that is found from now on stops the node.
     pub(super) fn guard(&self, engines: &Arc<dyn Engines>, on_fatal: &OnFatal) {
         if super::has_files(&**engines) {
             self.inner
@@ -89,11 +90,12 @@ impl SnapshotData {
         }
     }
 
-    /// Checks the files and the rows. The checksum of a file does not show damage from before the snapshot was taken.
+    /// Verifies the files and the rows. File checksums alone would miss damage that happened before the
+    /// snapshot was taken.
     fn verify(&self) -> io::Result<()> {
         let Some(guard) = self.inner.guard.get() else { return Ok(()) };
         if Manifest::read(self.path())? != self.inner.manifest {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "its manifest has changed"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot manifest has changed on disk"));
         }
         self.inner.manifest.verify(self.path())?;
         let read = guard.engines.read_state(self.path()).and_then(|base| super::damage::read_all(&*base));
@@ -103,12 +105,13 @@ impl SnapshotData {
         })
     }
 
-    /// Stops the node if `error` is damage, because the snapshot would be sent in vain again and again. The next start drops it.
+    /// Stops the node if `error` indicates damage, because every retry of the transfer would fail too. The
+    /// next startup discards the snapshot.
     fn report(&self, error: &io::Error) {
         let is_damage = matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound);
         if let Some(guard) = self.inner.guard.get().filter(|_| is_damage) {
             if let Err(error) = files::if_present(fs::remove_file(self.path().join(MANIFEST))) {
-                tracing::error!(%error, "a damaged snapshot could not be invalidated");
+                tracing::error!(%error, "failed to invalidate a damaged snapshot");
             }
             (guard.on_fatal)(&format!("snapshot {} is damaged: {error}", self.path().display()));
         }
@@ -118,22 +121,23 @@ impl SnapshotData {
         &self.inner.manifest
     }
 
-    /// The directory survives its handles: it is the current snapshot.
+    /// Marks this as the current snapshot, whose directory outlives its handles.
     pub(super) fn keep(&self) {
         self.inner.dir.keep();
     }
 
-    /// A newer one took its place: the directory goes with the last handle.
+    /// Marks this snapshot as replaced. Its directory is deleted with the last handle.
     pub(super) fn let_go(&self) {
         self.inner.dir.let_go();
     }
 
-    /// Makes the new directory `to` hold the same files, durably.
+    /// Creates the directory `to` with the same files, and makes it durable.
     pub(super) fn link_into(&self, to: &Path, with: Linked) -> io::Result<()> {
         fs::create_dir(to)?;
         for file in &self.inner.manifest.files {
             let (from, to) = (self.path().join(&file.name), to.join(&file.name));
-            // Tables never change, so two directories may share one; RocksDB may append to the rest.
+            // SST files are immutable, so two directories may share them. RocksDB may append to the other
+            // files.
             if file.is_table() { files::link_or_copy(&from, &to)? } else { files::copy(&from, &to)? }
         }
         match with {
@@ -144,11 +148,11 @@ impl SnapshotData {
     }
 }
 
-/// What a directory with a snapshot's files is to be.
+/// The purpose of a directory that is created from a snapshot's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Linked {
     /// Another snapshot, with a manifest.
     Snapshot,
-    /// A database to work with.
+    /// A writable database, without a manifest.
     Database,
 }

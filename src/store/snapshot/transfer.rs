@@ -1,8 +1,9 @@
-//! A snapshot on its way from one JobTracker to another: files in chunks, then an end marker.
+//! Transfers a snapshot between JobTrackers as a stream of file chunks, followed by an end marker.
 //!
-//! A stream that breaks must not look complete, since openraft stops for good when an install fails. So the receiver
-//! believes nothing before the end marker: number of files, number of bytes and one checksum over all must agree, each
-//! file must be as the manifest says, and the state in them must be at the position that it claims.
+//! A broken stream must never look complete, because openraft stops permanently when an install fails. The
+//! receiver therefore accepts a snapshot only after the end marker. The file count, the byte count and the
+//! overall checksum must match, each file must match the manifest, and the state must be at the manifest's
+//! log id.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -18,47 +19,47 @@ use super::manifest::{NAME_BYTES_MAX, by_name};
 use super::{MANIFEST, Manifest, SnapshotData};
 use crate::machine::BaseError;
 
-/// The most data in one chunk.
+/// The maximum size of a data chunk.
 pub const CHUNK_BYTES_MAX: usize = 256 << 10;
 
-/// A part of a snapshot's stream.
+/// One message of a snapshot stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotChunk {
-    /// A file begins; its data follows.
+    /// Starts a file. Its data follows.
     File { name: String, bytes: u64 },
-    /// At most [`CHUNK_BYTES_MAX`] of the file that has begun.
+    /// Up to [`CHUNK_BYTES_MAX`] bytes of the current file.
     Data(Bytes),
-    /// Everything was sent: so many files, so many bytes of data, and the CRC-32 of all of it.
+    /// The end marker, with the number of files, the number of data bytes and the CRC-32 of all data.
     End { files: u64, bytes: u64, checksum: u32 },
 }
 
-/// Why a snapshot that was received is not used. The sender may send it again.
+/// The reason why a received snapshot was rejected. The sender may retry.
 #[derive(Debug, thiserror::Error)]
 pub enum TransferError {
-    #[error("the snapshot could not be written: {0}")]
+    #[error("cannot write the snapshot: {0}")]
     Io(#[from] io::Error),
-    #[error("{0} came out of order")]
+    #[error("snapshot stream out of order: received {0}")]
     Order(&'static str),
-    #[error("{0:?} is no name of a snapshot's file")]
+    #[error("invalid snapshot file name {0:?}")]
     Name(String),
-    #[error("the stream ended before its end marker")]
+    #[error("the snapshot stream ended before its end marker")]
     Incomplete,
-    #[error("{what} is {is}, but {claimed} was announced")]
+    #[error("{what} is {is}, but the sender announced {claimed}")]
     Differs { what: &'static str, is: u64, claimed: u64 },
-    #[error("file {0} is not as the manifest says")]
+    #[error("snapshot file {0} does not match the manifest")]
     FileDiffers(String),
-    #[error("the manifest cannot be read: {0}")]
+    #[error("cannot read the snapshot manifest: {0}")]
     Manifest(String),
-    #[error("the state in the snapshot cannot be read: {0}")]
+    #[error("cannot read the state in the snapshot: {0}")]
     State(#[from] BaseError),
-    #[error("the state in the snapshot is not at the position that the snapshot claims")]
+    #[error("the last applied log id of the snapshot's state does not match its manifest")]
     Position,
 }
 
-/// Gives a snapshot's chunks in their order; reads as it goes, so use it where reading a file is allowed.
+/// Yields a snapshot's chunks in order. It reads files lazily, so use it only where blocking is allowed.
 #[derive(Debug)]
 pub struct SnapshotReader {
-    // Keeps the files while they are read.
+    // Keeps the files from being deleted while they are read.
     data: SnapshotData,
     names: std::vec::IntoIter<String>,
     open: Option<File>,
@@ -66,7 +67,7 @@ pub struct SnapshotReader {
     ended: bool,
 }
 
-/// What both ends count.
+/// The running totals that the sender and the receiver both compute.
 #[derive(Debug, Default)]
 struct Tally {
     files: u64,
@@ -109,7 +110,7 @@ impl SnapshotReader {
         }
         match self.names.next() {
             Some(name) => self.begin(name),
-            // Last, so that attempts to reach a node that is down do not pay for it.
+            // Verify last, so that attempts to reach a node that is down do not pay for it.
             None => self.data.verify().map(|()| self.end()),
         }
     }
@@ -145,13 +146,13 @@ impl Iterator for SnapshotReader {
     }
 }
 
-/// Takes a snapshot's chunks into a directory of its own, which goes away unless the snapshot proves complete.
+/// Writes a snapshot's chunks to a new directory, which is deleted unless the snapshot is complete and valid.
 #[derive(Debug)]
 pub struct SnapshotReceiver {
     dir: OwnedDir,
     engines: Arc<dyn Engines>,
     open: Option<Incoming>,
-    /// Name, size and checksum of each file that has arrived, beside the manifest's own.
+    /// The name, size and checksum of each received file, except the manifest.
     arrived: Vec<super::FileEntry>,
     tally: Tally,
     ended: bool,
@@ -174,13 +175,13 @@ impl SnapshotReceiver {
         Ok(SnapshotReceiver { dir, engines, open: None, arrived, tally, ended: false })
     }
 
-    /// Takes the next chunk; blocks while it writes.
+    /// Processes the next chunk, and blocks while writing it.
     ///
     /// # Errors
-    /// If the chunk does not fit, or cannot be written. The transfer is over then.
+    /// If the chunk is invalid, is out of order or cannot be written. The transfer has then failed.
     pub fn push(&mut self, chunk: SnapshotChunk) -> Result<(), TransferError> {
         if self.ended {
-            return Err(TransferError::Order("a chunk after the end"));
+            return Err(TransferError::Order("a chunk after the end marker"));
         }
         match chunk {
             SnapshotChunk::File { name, bytes } => self.begin(name, bytes),
@@ -189,10 +190,10 @@ impl SnapshotReceiver {
         }
     }
 
-    /// Verifies what has arrived, makes it durable, and gives the snapshot to install.
+    /// Verifies the received files, makes them durable, and returns the snapshot for installation.
     ///
     /// # Errors
-    /// If anything is missing or differs from what was announced.
+    /// If anything is missing or differs from the manifest.
     pub fn finish(self) -> Result<SnapshotData, TransferError> {
         if !self.ended {
             return Err(TransferError::Incomplete);
@@ -215,20 +216,20 @@ impl SnapshotReceiver {
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), TransferError> {
-        let open = self.open.as_mut().ok_or(TransferError::Order("data without a file"))?;
+        let open = self.open.as_mut().ok_or(TransferError::Order("data before a file header"))?;
         let length = data.len() as u64;
-        open.left = open.left.checked_sub(length).ok_or(TransferError::Order("data beyond a file's end"))?;
+        open.left = open.left.checked_sub(length).ok_or(TransferError::Order("data beyond the announced file size"))?;
         open.file.write_all(data)?;
         open.hasher.update(data);
         self.tally.data(data);
         Ok(())
     }
 
-    /// Completes the file that is open, durably.
+    /// Completes and syncs the current file.
     fn close(&mut self) -> Result<(), TransferError> {
         let Some(open) = self.open.take() else { return Ok(()) };
         if open.left > 0 {
-            return Err(TransferError::Order("the next file before the end of one"));
+            return Err(TransferError::Order("another chunk before the current file was complete"));
         }
         open.file.sync_all()?;
         if open.name != MANIFEST {
@@ -252,7 +253,7 @@ fn same(what: &'static str, is: u64, claimed: u64) -> Result<(), TransferError> 
     if is == claimed { Ok(()) } else { Err(TransferError::Differs { what, is, claimed }) }
 }
 
-/// Only names that cannot leave the directory.
+/// Accepts only plain file names, which cannot escape the directory.
 fn check_name(name: &str) -> Result<(), TransferError> {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
     let fits = (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.starts_with('.');
@@ -279,7 +280,7 @@ mod tests {
     use super::super::FileEntry;
     use super::*;
 
-    /// Tables are 1 MiB each, so this many stand for about 200 GB of state.
+    /// SST files are 1 MiB each, so this many represent about 200 GB of state.
     const FILES: u32 = 200_000;
 
     #[test]
@@ -295,6 +296,6 @@ mod tests {
         let mut receiver =
             SnapshotReceiver::new(dir.path().join("incoming"), Arc::new(crate::store::RocksEngines)).unwrap();
         receiver.tally.files = FILES.into();
-        receiver.push(SnapshotChunk::File { name: "last.sst".into(), bytes: 0 }).expect("it is accepted");
+        receiver.push(SnapshotChunk::File { name: "last.sst".into(), bytes: 0 }).expect("the receiver must accept another file");
     }
 }

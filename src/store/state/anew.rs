@@ -1,4 +1,4 @@
-//! Changes of the state outside of its log, before a new cluster begins with it. Nobody serves it meanwhile.
+//! Changes the state outside of Raft, to prepare it for a new cluster. The node must not be serving requests.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use super::{State, StateError, marks, skip};
 use crate::machine::{BaseError, Inventory, Machine, RawRow, Tally};
 
 impl State {
-    /// Applies what the log has from here on, up to and without `end`, as a start does.
+    /// Applies the unapplied log entries before index `end`, as startup does.
     pub(in super::super) async fn replay(&self, log: &LogStore, end: u64) -> Result<(), StateError> {
         let (applied, _) = self.position()?;
         let mut next = applied.map_or(0, |applied| applied.index + 1);
@@ -36,7 +36,8 @@ impl State {
         Ok(())
     }
 
-    /// Changes the tables part by part, until `part` says that nothing is left.
+    /// Calls `step` repeatedly to modify the tables, until it returns `false`. Write buffers are flushed in
+    /// between.
     pub(in super::super) async fn rework(
         &self,
         mut part: impl FnMut(&mut Machine) -> Result<bool, BaseError>,
@@ -58,7 +59,8 @@ impl State {
         }
     }
 
-    /// Makes it the state after the entry `at`, in which these are the members, durably and with a snapshot of it.
+    /// Sets the last applied log id to `at` and the membership to `members`, then flushes the state and
+    /// builds a snapshot.
     pub(in super::super) async fn begin_at(&self, at: LogId, members: &Membership) -> Result<(), StateError> {
         {
             let mut machine = self.inner.shared.machine.write();
@@ -73,7 +75,8 @@ impl State {
     }
 }
 
-/// Makes the first generation of a state of these rows, and says what the disk then has.
+/// Bulk-loads `rows` as the first generation of a state. Returns an inventory of the rows as read back from
+/// disk.
 pub(in super::super) fn load_state(
     dir: &Path,
     engines: &dyn Engines,

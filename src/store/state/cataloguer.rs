@@ -1,5 +1,5 @@
-//! Looks through the disk once after it was opened, so that lists find jobs by their signs. Until that is done they look at one job
-//! after the other.
+//! Builds the in-memory secondary index of jobs with one background scan after the state is opened. Until the
+//! index is complete, listings examine every job.
 
 use std::io;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::super::blocking::give_way;
 use super::super::engine::Waiting;
 use crate::machine::{Base, Catalogue, Machine};
 
-/// Dropping it ends the work, and lets go of the disk.
+/// A handle to the background scan. Dropping it stops the scan and releases the database.
 #[derive(Debug)]
 pub(super) struct Cataloguer {
     stop: Arc<AtomicBool>,
@@ -45,8 +45,8 @@ fn fill(catalogue: &Catalogue, base: &dyn Base, stop: &AtomicBool) {
     if let Err(error) = catalogue.fill(base, &is_wanted)
         && is_wanted()
     {
-        // Lists do without it, and whoever must read what is damaged says so.
-        tracing::warn!(%error, "the jobs cannot be catalogued: lists of some of them take long");
+        // Listings work without the index, and a read that needs the damaged data reports its own error.
+        tracing::warn!(%error, "failed to build the secondary index of jobs; filtered job listings will be slow");
     }
 }
 
@@ -54,7 +54,7 @@ impl Drop for Cataloguer {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
-            thread.join().unwrap_or_else(|_| tracing::error!("the thread that catalogues jobs panicked"));
+            thread.join().unwrap_or_else(|_| tracing::error!("the secondary index builder thread panicked"));
         }
     }
 }

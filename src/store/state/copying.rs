@@ -1,7 +1,8 @@
-//! A copy of all rows as they are on disk at one moment, for whoever takes long to read it.
+//! A point-in-time checkpoint of all rows, for long-running readers.
 //!
-//! It is a directory of links to the database's files, so nobody who writes waits for it, and the database merges its own files
-//! as ever. What it costs is the room of files that the database has parted with, until the copy goes.
+//! The checkpoint is a directory of hard links to the database's files, so it blocks neither writes nor
+//! compaction. Its cost is the disk space of the files that the database has since dropped, until the
+//! checkpoint is deleted.
 
 use std::io;
 use std::sync::Arc;
@@ -17,13 +18,14 @@ use super::place::Role;
 use super::{State, StateError, marks};
 use crate::machine::Base;
 
-/// How long it is waited for somebody else's copy to go: one whose reader has just gone is over in a moment.
+/// How long to wait for the previous checkpoint to be released. One whose reader has just disconnected is
+/// released quickly.
 const WAITS_MAX: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// A read-only checkpoint of the state. Dropping it deletes its directory.
 #[derive(Debug)]
 pub struct StateCopy {
-    // Closed before its directory goes.
+    // Declared first, so that the database is closed before its directory is deleted.
     base: Arc<dyn Base>,
     _dir: OwnedDir,
     applied: Option<LogId>,
@@ -35,14 +37,15 @@ impl StateCopy {
         &*self.base
     }
 
-    /// The last entry that is in it: its term and its index.
+    /// Returns the term and the index of the last applied entry in the checkpoint.
     pub fn position(&self) -> (u64, u64) {
         self.applied.map_or((0, 0), |applied| (applied.leader_id.term, applied.index))
     }
 }
 
 impl State {
-    /// A copy with everything that was applied when it was asked for. There is one at a time: `None` while somebody keeps his.
+    /// Creates a checkpoint that contains every entry applied before this call. Only one may exist at a time,
+    /// so this returns `None` while another one is in use.
     ///
     /// # Errors
     /// If the disk fails.

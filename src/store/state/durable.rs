@@ -1,16 +1,17 @@
-//! How far the state is on disk for good: what a power cut cannot take back, and so what the log may forget.
+//! Tracks the last entry whose effects on the state survive a power cut. The log may be purged up to that
+//! entry.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The index of the last entry whose effects are durable. Starts at "none", only grows.
+/// The index of the last entry whose effects are durable. It starts at `None` and only increases.
 #[derive(Debug, Default)]
 pub struct DurableIndex {
-    /// One more than the index; zero is "none".
+    /// The index plus one. Zero represents `None`.
     next: AtomicU64,
 }
 
 impl DurableIndex {
-    /// For a log without a state above it.
+    /// Returns an index that covers every entry, for a log that is used without a state.
     pub fn everything() -> DurableIndex {
         DurableIndex { next: AtomicU64::new(u64::MAX) }
     }
@@ -19,7 +20,7 @@ impl DurableIndex {
         self.next.load(Ordering::Acquire).checked_sub(1)
     }
 
-    /// Starts again at "none", for a state that replaces a damaged one before the node runs.
+    /// Resets the index to `None`, when a damaged state is replaced before the node starts.
     #[cfg(feature = "server")]
     pub(in super::super) fn reset(&self) {
         self.next.store(0, Ordering::Release);

@@ -1,4 +1,5 @@
-//! Entries as they are applied, for whoever wants to see each of them. While nobody does, it costs one look at a lock.
+//! Broadcasts applied entries to subscribers. Without subscribers, it costs only one check of the subscriber
+//! count per entry.
 
 use std::sync::Arc;
 
@@ -8,27 +9,28 @@ use super::super::types::{Applied, Entry, LogId, Payload};
 use crate::domain::RunId;
 use crate::machine::{Effect, LogEntry, Reply};
 
-/// So many entries may wait for the slowest reader; what it misses it finds in the log, without what became of it.
+/// The number of entries buffered for the slowest subscriber. A subscriber can read missed entries from the
+/// log, but without their outcomes.
 const WAITING_MAX: usize = 1024;
 
-/// An entry that is applied.
+/// A log entry that has been applied.
 #[derive(Clone, Debug)]
 pub struct AppliedEntry {
     pub log_id: LogId,
-    /// `None` for what is consensus' own.
+    /// `None` for Raft's own entries (blank and membership entries).
     pub entry: Option<Arc<LogEntry>>,
-    /// `None` when it was applied before anybody asked.
+    /// `None` if the entry was read from the log instead of being received live.
     pub outcome: Option<AppliedOutcome>,
 }
 
-/// What an entry led to.
+/// The result of applying an entry.
 #[derive(Clone, Debug)]
 pub struct AppliedOutcome {
-    /// Of the tables after it.
+    /// The digest of the tables after the entry.
     pub digest: u64,
-    /// One for each command, in their order.
+    /// One reply per command, in command order.
     pub replies: Arc<[Reply]>,
-    /// The runs that have their fate since.
+    /// The runs that reached a final state through this entry.
     pub ended: Arc<[RunId]>,
 }
 
@@ -46,7 +48,7 @@ impl AppliedFeed {
         self.sender.subscribe()
     }
 
-    /// Tells the readers, if there are any. `digest` is asked for only then.
+    /// Sends the entry to the subscribers. `digest` is called only if there are any.
     pub(super) fn tell(&self, entry: &Entry, applied: &Applied, digest: impl FnOnce() -> u64) {
         if self.sender.receiver_count() == 0 {
             return;
@@ -57,7 +59,7 @@ impl AppliedFeed {
         });
         let (replies, ended) = (applied.replies.clone().into(), ended.collect());
         let outcome = AppliedOutcome { digest: digest(), replies, ended };
-        // The last reader may have gone meanwhile.
+        // The last subscriber may have been dropped in the meantime.
         let _ = self.sender.send(AppliedEntry { outcome: Some(outcome), ..AppliedEntry::from(entry) });
     }
 }

@@ -1,9 +1,14 @@
-//! One thread (in the simulation, a task) that writes sealed layers to disk, oldest first, each as one batch, and only behind the log.
+//! The flusher thread (a task in the simulation). It writes sealed write buffers to the database, oldest
+//! first and each one atomically.
 //!
-//! State must never be durable ahead of its own log: after a power cut the log could then hold, at an index that the
-//! state has already taken in, another entry. So a layer waits until the log's own sync covers it. A large layer is durable
-//! once it is written. A small one is not yet; a flush begins when enough has gathered, runs in the database's background,
-//! and raises the durable index when it is over. The next one that forgets jobs is written like a large one, which frees their files.
+//! The durable state must never be ahead of the durable log. Otherwise, after a power cut, the log could hold
+//! a different entry at an index that the state has already applied. A buffer therefore waits until the log
+//! is synced up to its last index.
+//!
+//! A large buffer is ingested as SST files and is durable immediately. A small buffer goes to the memtable.
+//! Once enough data has accumulated there, a background flush starts, and the durable index is raised when it
+//! completes. After such a flush, the next buffer that purges jobs is ingested like a large one, which frees
+//! the files of those jobs.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -25,22 +30,26 @@ use super::haste::{Haste, Hurry};
 use crate::failpoint::failpoint;
 use crate::machine::{BaseError, Layer, Machine};
 
-/// How often a waiting thread looks whether it should end.
+/// How often the flusher checks for shutdown while it waits for the log.
 const PATIENCE: Duration = Duration::from_millis(50);
-/// Sealed layers that may wait; with the active one they bound the state in memory.
+/// The maximum number of sealed write buffers. Together with the active buffer, they bound the unwritten
+/// state in memory.
 pub(super) const SEALED_MAX: usize = 2;
 
-/// A layer is large from this part of a full one on. What is sealed for its age is mostly smaller.
+/// A write buffer counts as large from `seal_bytes` divided by this value. Buffers that are sealed because of
+/// their age are usually smaller.
 const LARGE_PART: usize = 4;
 
-/// When changes go to disk.
+/// The thresholds for sealing write buffers and flushing the memtable.
 #[derive(Clone, Copy, Debug)]
 pub struct FlushPolicy {
-    /// An active layer of this size is sealed. A layer is one batch, of at most about twice this.
+    /// The active write buffer is sealed at this size. A buffer is written as one batch of at most about
+    /// twice this size.
     pub seal_bytes: usize,
-    /// An active layer is sealed at the latest after this.
+    /// The active write buffer is sealed after this time at the latest.
     pub seal_age: Duration,
-    /// So many bytes of small layers make a flush begin; what is younger is applied again after a restart.
+    /// A memtable flush starts after this many bytes of small write buffers. Unflushed entries are replayed
+    /// after a restart.
     pub flush_bytes: usize,
 }
 
@@ -56,42 +65,43 @@ impl FlushPolicy {
     }
 }
 
-/// What the thread and the state share.
+/// The data shared between the flusher and the state store.
 pub(super) struct Shared {
     pub(super) machine: Arc<RwLock<Machine>>,
     pub(super) log: Arc<FlushedIndex>,
     pub(super) durable: Arc<DurableIndex>,
     pub(super) policy: FlushPolicy,
     pub(super) on_fatal: OnFatal,
-    /// Held while a layer is written and while the database is exchanged, never while waiting.
+    /// Held while a write buffer is written or the database is replaced, but never while waiting for work.
     target: Mutex<Target>,
-    /// The target's database, for whoever may not wait until a layer is written.
+    /// The same database as in `target`, for callers that must not wait for a write in progress.
     base: Mutex<Arc<dyn StateEngine>>,
     queue: Mutex<Queue>,
     wake: Condvar,
-    /// The same for a task, where there is no thread.
+    /// Replaces `wake` when the flusher runs as a task instead of a thread.
     bell: Notify,
-    /// A layer was written, so there may be room for another.
+    /// Notified after a write buffer is written, which may allow another one to be sealed.
     room: Notify,
-    /// Nothing will be written any more: the disk failed, or the state is closed.
+    /// Set when writing has stopped permanently, because the disk failed or the state was closed.
     stopped: AtomicBool,
     rows_written: AtomicU64,
 }
 
-/// Why nothing is applied or flushed any more.
+/// Returns the error for operations on a state whose flusher has stopped.
 pub(super) fn stopped() -> io::Error {
-    io::Error::other("the state is not written any more: its disk failed, or it was closed")
+    io::Error::other("the state store no longer accepts writes: its disk failed, or it was closed")
 }
 
 struct Target {
     base: Arc<dyn StateEngine>,
-    /// Grows when a snapshot replaces everything; layers of before are void.
+    /// Incremented when a snapshot is installed. Write buffers of earlier generations are discarded.
     generation: u64,
-    /// The last index that was written, and whether a flush that covers it is under way.
+    /// The last index that was written. `flushing` is the last index covered by the flush in progress, if
+    /// any.
     written: Option<u64>,
     flushing: Option<u64>,
     unflushed_bytes: usize,
-    /// Such a flush has ended since the last layer that was durable at once.
+    /// Whether a background flush has completed since the last write buffer that was ingested as SST files.
     was_flushed: bool,
     failed: Option<BaseError>,
 }
@@ -108,7 +118,7 @@ enum Job {
         layer: Arc<Layer>,
         generation: u64,
     },
-    /// Make all that was queued before durable.
+    /// Makes all previously queued write buffers durable.
     Flush(oneshot::Sender<Result<(), BaseError>>),
 }
 
@@ -151,18 +161,19 @@ impl Shared {
         }
     }
 
-    /// Rows that went to the database since it was opened, deletions included.
+    /// Returns the number of rows written since the database was opened, including deletions.
     pub(super) fn rows_written(&self) -> u64 {
         self.rows_written.load(Ordering::Relaxed)
     }
 
-    /// Whether an entry may be applied: the layer that takes it can be sealed.
+    /// Returns whether another entry may be applied: the active write buffer is not full, or can still be
+    /// sealed.
     pub(super) fn has_room(&self) -> bool {
         let machine = self.machine.read();
         machine.sealed_layers() < SEALED_MAX || machine.active_bytes() < self.policy.seal_bytes
     }
 
-    /// Waits until `ready` says so; asks again after each layer that was written.
+    /// Waits until `ready` returns `true`. It is evaluated again after each write buffer is written.
     pub(super) async fn wait_until(&self, ready: impl Fn() -> bool) -> io::Result<()> {
         loop {
             let written = self.room.notified();
@@ -176,7 +187,7 @@ impl Shared {
         }
     }
 
-    /// Whether a layer that was sealed for its size waits to be written.
+    /// Returns whether a full write buffer is waiting to be written.
     fn is_behind(&self) -> bool {
         let is_full =
             |job: &Job| matches!(job, Job::Write { layer, .. } if layer.bytes() >= self.policy.seal_bytes);
@@ -188,15 +199,17 @@ impl Shared {
         self.bell.notify_one();
     }
 
-    /// Lets nobody wait for what will not come.
+    /// Marks the flusher as stopped and wakes all waiters, so that they fail instead of hanging.
     fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
         self.room.notify_waiters();
     }
 
-    /// Seals the active layer and queues it, unless two are waiting. Says whether nothing is left unsealed.
+    /// Seals and queues the active write buffer, unless two are already waiting. Returns whether no unsealed
+    /// changes remain.
     ///
-    /// Layers are queued under the machine's lock, so in the order in which they were sealed.
+    /// Buffers are queued under the state machine's lock, so they are queued in the order in which they were
+    /// sealed.
     pub(super) fn seal(&self, machine: &mut Machine) -> bool {
         if machine.sealed_layers() >= SEALED_MAX {
             return machine.active_bytes() == 0;
@@ -210,7 +223,7 @@ impl Shared {
         true
     }
 
-    /// Seals what is active and makes everything durable.
+    /// Seals the active write buffer and makes all changes durable.
     pub(super) async fn flush(&self) -> io::Result<()> {
         self.wait_until(|| self.seal(&mut self.machine.write())).await?;
         let (done, flushed) = oneshot::channel();
@@ -229,7 +242,8 @@ impl Shared {
         Arc::clone(&self.base.lock())
     }
 
-    /// Replaces database and machine by those of a snapshot at `index`; layers that wait are void. Gives what was there.
+    /// Replaces the database and the state machine with those of a snapshot at `index`, and discards the
+    /// queued write buffers. Returns the previous database and state machine.
     pub(super) fn replace(
         &self,
         base: Arc<dyn StateEngine>,
@@ -253,7 +267,8 @@ impl Shared {
         (old_base, old_machine)
     }
 
-    /// Notes how far flushes in the background have come, and stops the node if a read has found corruption.
+    /// Raises the durable index if a background flush has completed, and stops the node if a read has found
+    /// corruption.
     pub(super) fn look_at_flush(&self) {
         let mut target = self.target.lock();
         let ended = target.see_flush_end(&self.durable).and_then(|()| target.base.check_reads());
@@ -262,7 +277,7 @@ impl Shared {
 
     fn check(&self, target: &mut Target, result: Result<(), BaseError>) {
         if let Err(error) = result {
-            (self.on_fatal)(&format!("the state's database failed: {error}"));
+            (self.on_fatal)(&format!("the state database failed: {error}"));
             target.failed = Some(error);
             self.stop();
         }
@@ -277,7 +292,8 @@ impl Target {
         durable: &DurableIndex,
     ) -> Result<(), BaseError> {
         failpoint!("state::before_layer_write");
-        // Only a durable layer lets the files go that it has emptied. Right after a flush there is little to make durable with it.
+        // Only an ingested buffer deletes the files that it has emptied. Ingestion flushes the memtable
+        // first, which is cheap right after a flush.
         let frees_files = self.was_flushed && layer.cleared().next().is_some();
         let is_durable = frees_files || policy.is_large(layer);
         if is_durable {
@@ -328,7 +344,8 @@ impl fmt::Debug for Shared {
     }
 }
 
-/// The thread. Dropping it ends it without writing what waits: the log has it.
+/// A handle to the flusher thread. Dropping it stops the thread without writing queued buffers, which are
+/// recovered from the log.
 #[derive(Debug)]
 pub(super) struct Flusher {
     shared: Arc<Shared>,
@@ -357,7 +374,7 @@ impl Drop for Flusher {
         self.shared.wake();
         self.shared.stop();
         if let Some(thread) = self.thread.take() {
-            thread.join().unwrap_or_else(|_| tracing::error!("the state's flush thread panicked"));
+            thread.join().unwrap_or_else(|_| tracing::error!("the state flusher thread panicked"));
         }
     }
 }
@@ -366,17 +383,18 @@ struct Worker {
     shared: Arc<Shared>,
 }
 
-/// What the thread does next.
+/// The flusher's next action.
 enum Next {
     Job(Job),
-    /// Nothing came for as long as a layer may stay unsealed.
+    /// No work arrived within `seal_age`, so the active write buffer must be sealed.
     Idle,
     Closed,
 }
 
 impl Worker {
     fn run(&self) {
-        // What waits is bounded, and then everybody waits for this thread.
+        // A low priority is safe: the backlog is bounded, and once it is full the other threads wait for this
+        // one.
         give_way();
         let mut hurry = Hurry::default();
         loop {
@@ -456,7 +474,8 @@ impl Worker {
         let (into, shared) = (&mut *target, &self.shared);
         let mut write = || {
             into.write(layer, &shared.policy, &shared.durable)?;
-            // Before the tables let go of the layer, and without holding them up.
+            // Update the secondary index before the tables release the buffer, and without holding their
+            // lock.
             catalogue.take_in(layer, &*into.base)
         };
         let written = match haste {
@@ -472,7 +491,7 @@ impl Worker {
         }
     }
 
-    /// Waits until the log is durable up to `index`; false if nobody needs the layer any more.
+    /// Waits until the log is durable up to `index`. Returns `false` if the write buffer is no longer needed.
     fn wait_for_log(&self, index: u64, generation: u64) -> bool {
         while !self.shared.log.wait(index, PATIENCE) {
             if !self.is_wanted(generation) {
@@ -488,7 +507,7 @@ impl Worker {
     }
 
     fn flush(&self, done: oneshot::Sender<Result<(), BaseError>>) {
-        // Whoever asked may have given up; what was flushed stays flushed.
+        // The caller may have stopped waiting. The flush is durable regardless.
         let _ = done.send(self.flush_now());
     }
 
@@ -514,7 +533,7 @@ mod tests {
     fn small_layers_that_forget_let_files_go_once_after_each_flush() {
         let dir = tempfile::tempdir().unwrap();
         let (log, durable) = (Arc::new(FlushedIndex::everything()), Arc::<DurableIndex>::default());
-        // Nobody else writes to its target, or looks at it while it is held.
+        // Holding the lock keeps the flusher thread from accessing the target.
         let state =
             State::open(dir.path(), Arc::new(RocksEngines), log, Arc::default(), StateOptions::production());
         let state = state.unwrap();
@@ -524,7 +543,7 @@ mod tests {
         let forgetting = |index| layer(index).with_cleared([(job(index), job(index + 1))]);
         let policy = FlushPolicy::default();
         target.write(&forgetting(1), &FlushPolicy { flush_bytes: 0, ..policy }, &durable).unwrap();
-        assert_eq!(durable.get(), None, "its flush is in the background");
+        assert_eq!(durable.get(), None, "the flush must run in the background");
         while target.flushing.is_some() {
             target.see_flush_end(&durable).unwrap();
             std::thread::yield_now();
@@ -545,6 +564,6 @@ mod tests {
         let (tell, told) = std::sync::mpsc::channel();
         let asked = state.clone();
         std::thread::spawn(move || tell.send(asked.usage()));
-        told.recv_timeout(Duration::from_secs(30)).expect("metrics are read on the thread that dispatches");
+        told.recv_timeout(Duration::from_secs(30)).expect("usage() must not block the dispatching thread");
     }
 }

@@ -1,24 +1,27 @@
-//! With how much haste a layer is written.
+//! Chooses the thread priority for flushing a write buffer.
 //!
-//! A large one takes a tenth of a second of a processor, on all replicas at the same moment, and has time until two more are full. So
-//! it gets what others leave. Where they leave too little, entries would wait for room, so the next layers are written at once.
+//! Flushing a large buffer takes about 100 ms of CPU time, on all replicas at the same moment, and need not
+//! finish until two more buffers are full. It therefore runs at low priority to protect request latency. If
+//! flushing falls behind, applying entries would stall, so the following buffers use the flusher's normal
+//! priority.
 
-/// So many layers are written at once after one that took longer than the next one took to fill.
+/// The number of buffers flushed at normal priority after a flush took longer than the next buffer took to
+/// fill.
 const LAYERS_AT_ONCE: u32 = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Haste {
     AtOnce,
-    /// By a thread of a lower priority, which takes no lock on the tables.
+    /// Flushes on a separate low-priority thread, which does not lock the tables.
     Unhurried,
 }
 
-/// How many layers are still to be written at once.
+/// Counts the write buffers that remain to be flushed at normal priority.
 #[derive(Debug, Default)]
 pub(super) struct Hurry(u32);
 
 impl Hurry {
-    /// A small layer is not worth a thread.
+    /// Returns the priority of the next flush. A small buffer is not worth a separate thread.
     pub(super) fn next(&self, is_large: bool) -> Haste {
         if is_large && self.0 == 0 { Haste::Unhurried } else { Haste::AtOnce }
     }

@@ -1,5 +1,6 @@
-//! Consensus' own two rows within the tables: the last applied log id, and the membership it left behind. They ride in the
-//! same layer as the rows that they belong to, so no crash parts them.
+//! Stores Raft's metadata as two rows in the tables: the last applied log id and the last membership.
+//!
+//! They share a write buffer with the rows of the same entry, so a crash cannot separate them.
 
 use bytes::Bytes;
 
@@ -8,11 +9,11 @@ use super::super::types::{LogId, Membership, StoredMembership};
 use crate::machine::row::Row;
 use crate::machine::{Base, BaseError, Key, Machine, codec};
 
-/// The marks' numbers, which never change.
+/// The stored keys of the two rows. They must never change.
 const APPLIED: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
-/// How far a state is: the last applied log id and the last membership.
+/// The last applied log id and the last applied membership of a state.
 pub(in super::super) type Position = (Option<LogId>, StoredMembership);
 
 pub(super) fn put_applied(machine: &mut Machine, applied: LogId) {
@@ -24,19 +25,19 @@ pub(super) fn put_membership(machine: &mut Machine, at: LogId, membership: &Memb
     machine.put_mark(MEMBERSHIP, encoding::encode_stored_membership(&stored));
 }
 
-/// The position of the state as it is now.
+/// Returns the current position, including changes in write buffers.
 pub(super) fn of(machine: &Machine) -> Result<Position, BaseError> {
     decode(machine.mark(APPLIED)?, machine.mark(MEMBERSHIP)?)
 }
 
-/// The position of the state on disk, without the layers above it.
+/// Returns the position stored in the base store, ignoring write buffers.
 pub(in super::super) fn read(base: &dyn Base) -> Result<Position, BaseError> {
     let mark = |which| -> Result<Option<Bytes>, BaseError> {
         let key = Key::Mark(which);
         let Some(bytes) = base.get(&key.to_bytes())? else { return Ok(None) };
         match codec::decode_row(Bytes::from(bytes)) {
             Ok(Row::Mark(bytes)) => Ok(Some(bytes)),
-            Ok(_) => Err(corrupt(which, "it is of another table")),
+            Ok(_) => Err(corrupt(which, "the row belongs to a different table")),
             Err(error) => Err(corrupt(which, &error.to_string())),
         }
     };

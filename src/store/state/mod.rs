@@ -1,15 +1,16 @@
-//! The replicated state on disk: the machine, its write-behind layers and its snapshots, for openraft and for readers.
+//! Persists the replicated state: the state machine, its write buffers and its snapshots.
 //!
-//! Applying touches memory only; a thread of its own brings sealed layers to disk, behind the log. After a restart the
-//! state is what was last flushed, and openraft applies the log again from there. A snapshot is durable before it is
-//! named, and an installed one replaces everything by the exchange of one small file.
+//! Applying an entry changes only memory. The flusher thread writes sealed buffers to disk once their log
+//! entries are durable. After a restart the state is at its last flush, and openraft replays the log from
+//! there. A snapshot is made durable before it gets its final name. Installing a snapshot switches to a new
+//! database by atomically replacing the `CURRENT` file.
 //!
 //! ```text
 //! state/CURRENT      names the generation in use
 //! state/db-3/        a generation: one RocksDB database
 //! state/snap-7/      the current snapshot
-//! state/building-8/  one that is being made
-//! state/recv-9/      one that is being received
+//! state/building-8/  a snapshot that is being built
+//! state/recv-9/      a snapshot that is being received
 //! ```
 
 #[cfg(feature = "server")]
@@ -64,46 +65,47 @@ use super::types::{Applied, Entry, Payload};
 use crate::failpoint::failpoint;
 use crate::machine::{BaseError, Command, Machine};
 
-/// An entry of this size takes a millisecond or two to apply.
+/// Entries above this size are applied as blocking work. An entry of this size takes one or two milliseconds.
 const LONG_BYTES: usize = 64 << 10;
 
-/// Called for each applied entry on every node, in their order, after the entry shows in the machine. It must be quick.
-/// An installed snapshot calls it once, with its last index and nothing else.
+/// Called on every node for each applied entry, in log order, after its changes are visible in the state
+/// machine. It must be fast. Installing a snapshot calls it once, with only the snapshot's last index.
 pub type OnApplied = Arc<dyn Fn(&Applied) + Send + Sync>;
 
-/// Why the state cannot be opened or replaced.
+/// An error while opening or replacing the state.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
-    #[error("the state's directory failed: {0}")]
+    #[error("I/O error in the state directory: {0}")]
     Io(#[from] io::Error),
     #[error(transparent)]
     Base(#[from] BaseError),
-    #[error("the state's directory has {0} but no CURRENT to say which generation is in use")]
+    #[error("the state directory contains {0}, but no CURRENT file that names the active generation")]
     NoCurrent(String),
-    #[error("the state's CURRENT names {0:?}, which is not one of its generations")]
+    #[error("the state's CURRENT file names {0:?}, which is not an existing generation")]
     NoGeneration(String),
-    #[error("the snapshot is not at the position that it claims")]
+    #[error("the snapshot's contents do not match its metadata")]
     Position,
 }
 
-/// How the state behaves beside its place on disk.
+/// The flush policy and the callbacks of a state store.
 #[derive(Clone)]
 pub struct StateOptions {
     pub flush: FlushPolicy,
     pub on_applied: OnApplied,
-    /// The data directory's own; what is given here only serves where there is none.
+    /// When the state is opened in a data directory, that directory's callback replaces this one.
     pub on_level: OnLevel,
     pub on_fatal: OnFatal,
 }
 
-/// A handle to the state; clones share it. The last one to go ends the flusher and closes the database.
+/// A shared handle to the persistent state. Dropping the last clone stops the flusher and closes the
+/// database.
 #[derive(Clone, Debug)]
 pub struct State {
     inner: Arc<Inner>,
 }
 
 struct Inner {
-    // Dropped first: they join the threads that still use the rest.
+    // These two are dropped first, because they join threads that use the other fields.
     _flusher: Flusher,
     cataloguer: Mutex<Cataloguer>,
     shared: Arc<Shared>,
@@ -118,14 +120,15 @@ struct Inner {
     on_level: OnLevel,
     feed: AppliedFeed,
     paces: Paces,
-    /// For those who read many rows.
+    /// Limits the number of concurrent large reads.
     readers: Semaphore,
-    /// For who has a copy of them all.
+    /// Allows only one checkpoint at a time.
     copies: Arc<Semaphore>,
 }
 
 impl State {
-    /// Opens or creates the state in `dir`. Layers go to disk only behind `log`; `durable` is told how far they are there.
+    /// Opens or creates the state in `dir`. Write buffers are written only once `log` covers them, and
+    /// `durable` is raised as they become durable.
     ///
     /// # Errors
     /// If the directory or its database cannot be read.
@@ -167,33 +170,35 @@ impl State {
         Ok(State { inner: Arc::new(inner) })
     }
 
-    /// The tables, for a look at a few rows: whoever applies entries waits for it. Never hold the lock across an await.
+    /// Returns the state machine, for reading a few rows. Holding the lock blocks `apply`, so never hold it
+    /// across an await.
     pub fn machine(&self) -> &Arc<RwLock<Machine>> {
         &self.inner.shared.machine
     }
 
-    /// What the state's database uses.
+    /// Returns the resource usage of the state database.
     pub fn usage(&self) -> DiskUsage {
         self.inner.shared.base().usage()
     }
 
-    /// Rows that went to the database since it was opened, deletions included.
+    /// Returns the number of rows written since the database was opened, including deletions.
     pub fn rows_written(&self) -> u64 {
         self.inner.shared.rows_written()
     }
 
-    /// The last entry whose effects no power cut can take back.
+    /// Returns the index of the last entry whose effects survive a power cut.
     pub fn durable_index(&self) -> Option<u64> {
         self.inner.shared.look_at_flush();
         self.inner.shared.durable.get()
     }
 
-    /// Every entry that is applied from now on, in the log's order; none for a snapshot that is installed.
+    /// Subscribes to all entries applied from now on, in log order. Installing a snapshot produces no
+    /// entries.
     pub fn watch_entries(&self) -> broadcast::Receiver<AppliedEntry> {
         self.inner.feed.subscribe()
     }
 
-    /// When an entry that was applied lately went which part of its way.
+    /// Returns the timings of a recently applied entry.
     pub fn pace(&self, index: u64) -> Option<Pace> {
         self.inner.paces.of(index)
     }
@@ -206,7 +211,7 @@ impl State {
         marks::of(&self.inner.shared.machine.read())
     }
 
-    /// Makes everything that was applied durable, so that a restart has little to apply again.
+    /// Makes all applied entries durable, so that a restart has few entries to replay.
     ///
     /// # Errors
     /// If the disk fails, or the state is closed.
@@ -214,10 +219,10 @@ impl State {
         self.inner.shared.flush().await
     }
 
-    /// A place for a snapshot that another JobTracker is about to send.
+    /// Creates a receiver for a snapshot that another JobTracker is about to send.
     ///
     /// # Errors
-    /// If the directory cannot be made.
+    /// If the receiver's directory cannot be created.
     pub fn receive_snapshot(&self) -> io::Result<SnapshotReceiver> {
         SnapshotReceiver::new(self.inner.place.fresh(Role::Receiving), Arc::clone(&self.inner.engines))
     }
@@ -239,12 +244,12 @@ impl State {
         Ok(super::damage::read_all(&*self.inner.shared.base().as_base())?)
     }
 
-    /// What openraft drives.
+    /// Returns the adapter through which openraft drives the state.
     pub fn state_machine(&self) -> StateMachine {
         StateMachine::new(self.clone())
     }
 
-    /// Applies one entry, after there is room for what it changes.
+    /// Applies one entry, after waiting for space in the write buffers.
     async fn apply(&self, entry: &Entry) -> io::Result<Applied> {
         let shared = &self.inner.shared;
         let committed = Instant::now();
@@ -268,12 +273,13 @@ impl State {
         Ok(applied)
     }
 
-    /// A failing disk or a panicking entry ends the process: going on would leave this replica behind or half-way.
+    /// Applies an entry synchronously. A disk error or a panic is fatal, because continuing would leave this
+    /// replica behind or with a partially applied entry.
     fn apply_now(&self, entry: &Entry) -> io::Result<Applied> {
         let result = catch_unwind(AssertUnwindSafe(|| self.inner.shared.apply(entry)));
-        let result = result.unwrap_or_else(|_| Err(BaseError::Storage("applying it panicked".into())));
+        let result = result.unwrap_or_else(|_| Err(BaseError::Storage("the state machine panicked".into())));
         result.map_err(|error| {
-            let why = format!("entry {} could not be applied: {error}", entry.log_id);
+            let why = format!("failed to apply entry {}: {error}", entry.log_id);
             (self.inner.shared.on_fatal)(&why);
             io::Error::other(why)
         })
@@ -301,21 +307,22 @@ impl Shared {
     }
 }
 
-/// The feature level that an entry brings.
+/// Returns the feature level to which an entry raises the cluster, if any.
 fn raised_level(entry: &Entry) -> Option<u32> {
     let Payload::Normal(proposal) = &entry.payload else { return None };
     let to = |command: &Command| if let Command::RaiseLevel(raise) = command { Some(raise.to) } else { None };
     proposal.entry().commands.iter().filter_map(to).max()
 }
 
-/// Whether heartbeats should not wait for it.
+/// Returns whether applying the entry may take long enough to delay heartbeats on the same thread.
 fn takes_long(entry: &Entry) -> bool {
     let Payload::Normal(proposal) = &entry.payload else { return false };
     let forgets = |command: &Command| matches!(command, Command::Expire | Command::Forget(_));
     proposal.bytes().len() > LONG_BYTES || proposal.entry().commands.iter().any(forgets)
 }
 
-/// Passes over an entry that is consensus' own. The very first one has index 0, where a machine begins.
+/// Advances past a blank or membership entry. The very first entry has index 0, at which a new state machine
+/// already starts.
 fn skip(machine: &mut Machine, index: u64) -> Applied {
     if index > 0 {
         machine.skip(index);

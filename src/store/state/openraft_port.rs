@@ -1,4 +1,4 @@
-//! What openraft asks of a state machine, handed on to [`State`].
+//! Implements openraft's state machine traits by delegating to [`StateStore`].
 
 use std::io;
 
@@ -14,13 +14,13 @@ use crate::failpoint::failpoint;
 
 type Snapshot = openraft::alias::SnapshotOf<Types, SnapshotData>;
 
-/// openraft's one writer.
+/// The state machine that openraft drives. It is the only writer of the state.
 #[derive(Debug)]
 pub struct StateMachine {
     state: State,
 }
 
-/// Builds one snapshot of the state as it is when asked, beside the writer.
+/// Builds a snapshot of the current state, concurrently with the applying of entries.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     state: State,

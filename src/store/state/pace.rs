@@ -1,26 +1,26 @@
-//! When the last entries went which part of their way through this node: for who asks what took long.
+//! Records when recent entries were synced, committed and applied on this node, to diagnose slow requests.
 
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Entries that are remembered: far more than a leader has under way.
+/// The number of entries retained. It is far more than a leader has in flight.
 const KEPT: usize = 64;
 
-/// An entry that was applied.
+/// The times at which an applied entry passed each stage.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    /// When this node's log had it on disk; none if it was committed before that.
+    /// When the entry became durable in this node's log. `None` if it was committed before that.
     pub synced: Option<Instant>,
-    /// When it was known to be committed and the entry before it was applied.
+    /// When the entry was known to be committed and the previous entry had been applied.
     pub committed: Instant,
-    /// When the tables had room for what it changes.
+    /// When the write buffers had space for the entry's changes.
     pub had_room: Instant,
     pub applied: Instant,
 }
 
-/// The last ones, the newest last.
+/// The timings of recent entries, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Paces(Mutex<VecDeque<(u64, Pace)>>);
 

@@ -1,4 +1,5 @@
-//! The state's directory: which generation is in use, what is left over, and names that were never used.
+//! Manages the state directory: selects the active generation, removes leftovers and allocates unique
+//! subdirectory names.
 
 use std::fs;
 use std::io;
@@ -16,25 +17,25 @@ const CURRENT: &str = "CURRENT";
 #[derive(Debug)]
 pub(super) struct Place {
     dir: PathBuf,
-    /// The next number for a name; names are never used twice while the process runs.
+    /// The number for the next subdirectory name. Names are never reused while the process runs.
     next: AtomicU64,
 }
 
-/// What a directory held when it was opened.
+/// The contents of a state directory that was just opened.
 pub(super) struct Opened {
     pub(super) place: Place,
     pub(super) base: Arc<dyn StateEngine>,
     pub(super) snapshot: Option<SnapshotData>,
-    /// What is wrong with the newest snapshot, if anything.
+    /// The reason why the newest snapshot was discarded, if it was.
     pub(super) dropped_snapshot: Option<String>,
 }
 
-/// What a directory within is for.
+/// The purpose of a subdirectory, which determines its name prefix.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Role {
     Generation,
     Snapshot,
-    /// Becomes a snapshot by its last step, a rename.
+    /// A snapshot under construction. It is renamed once it is complete.
     Building,
     Receiving,
 }
@@ -51,7 +52,8 @@ impl Role {
 }
 
 impl Place {
-    /// Opens the generation in use and the newest whole snapshot, and removes everything else.
+    /// Opens the active generation and the newest intact snapshot, and removes all other subdirectories of
+    /// the state.
     pub(super) fn open(dir: &Path, engines: &dyn Engines) -> Result<Opened, StateError> {
         let (place, names) = Place::list(dir)?;
         let current = place.current(&names)?;
@@ -74,19 +76,19 @@ impl Place {
         Ok((Place { dir: dir.to_owned(), next }, names))
     }
 
-    /// A path that nothing has.
+    /// Returns an unused subdirectory path.
     pub(super) fn fresh(&self, role: Role) -> PathBuf {
         self.dir.join(format!("{}-{}", role.prefix(), self.next.fetch_add(1, Ordering::Relaxed)))
     }
 
-    /// Makes this generation the one in use, also after a crash.
+    /// Durably makes `generation` the active generation.
     pub(super) fn set_current(&self, generation: &Path) -> io::Result<()> {
-        let name = generation.file_name().expect("a fresh path has a name").to_string_lossy();
+        let name = generation.file_name().expect("an allocated path has a file name").to_string_lossy();
         files::sync_dir(&self.dir)?;
         files::replace_file(&self.dir.join(CURRENT), format!("{name}\n").as_bytes())
     }
 
-    /// Gives a whole snapshot its name, durably.
+    /// Durably renames a complete snapshot to its final name.
     pub(super) fn name_snapshot(&self, building: &Path) -> io::Result<PathBuf> {
         let path = self.fresh(Role::Snapshot);
         fs::rename(building, &path)?;
@@ -94,7 +96,8 @@ impl Place {
         Ok(path)
     }
 
-    /// The generation in use. It is named before it is made, so a directory without `CURRENT` is new, or was tampered with.
+    /// Returns the name of the active generation. `CURRENT` is written before the first generation is
+    /// created, so a directory without it is either new or was modified externally.
     fn current(&self, names: &[String]) -> Result<String, StateError> {
         if names.iter().any(|name| name == CURRENT) {
             let current = String::from_utf8_lossy(&fs::read(self.dir.join(CURRENT))?).trim_end().to_owned();
@@ -110,10 +113,11 @@ impl Place {
         }
         let generation = self.fresh(Role::Generation);
         self.set_current(&generation)?;
-        Ok(generation.file_name().expect("a fresh path has a name").to_string_lossy().into_owned())
+        Ok(generation.file_name().expect("an allocated path has a file name").to_string_lossy().into_owned())
     }
 
-    /// The newest intact snapshot, and what is wrong with a newer one. An older one may be half removed, which is no damage.
+    /// Returns the newest intact snapshot, and the problem with a newer one if there is any. An older
+    /// snapshot may be partially deleted, which is not damage.
     fn newest_snapshot(&self, names: &[String]) -> (Option<SnapshotData>, Option<String>) {
         let is_snapshot =
             |name: &&String| name.starts_with(Role::Snapshot.prefix()) && number(name).is_some();
@@ -148,7 +152,7 @@ pub(in super::super) fn discard_tables(
     Ok(true)
 }
 
-/// The number of a directory that is ours.
+/// Parses the number in a subdirectory name such as `db-3`. Returns `None` for other names.
 fn number(name: &str) -> Option<u64> {
     let (prefix, number) = name.split_once('-')?;
     let ours = [Role::Generation, Role::Snapshot, Role::Building, Role::Receiving];

@@ -1,7 +1,8 @@
-//! Whoever reads many rows takes those of one moment along, so that nobody who writes waits for him.
+//! Runs large reads on a point-in-time view of the tables, so that they do not block writes.
 //!
-//! The layers are shared, the database has a snapshot, and what is active is copied. That is little: more of it is sealed
-//! first, and goes to disk sooner than it would else. While the disk is behind, readers wait, not writers.
+//! A view shares the sealed write buffers, takes a RocksDB snapshot and copies the active buffer. The copy is
+//! small, because a larger active buffer is sealed first and is thus written earlier than usual. When the
+//! disk falls behind, readers wait and writers do not.
 
 use std::sync::Arc;
 use std::thread;
@@ -13,32 +14,34 @@ use super::State;
 use super::flusher::Shared;
 use crate::machine::{Machine, Rows};
 
-/// At most so many read at a time.
+/// The upper limit on concurrent large reads.
 const READERS_MAX: usize = 16;
 
-/// The places of those who read: half of the processors, so that the others are free for those who write.
+/// Creates the semaphore for large reads. It has one permit per two cores, which leaves the other cores free
+/// for writes.
 pub(super) fn places() -> Semaphore {
     let processors = thread::available_parallelism().map_or(1, usize::from);
     Semaphore::new((processors / 2).clamp(1, READERS_MAX))
 }
 
 impl State {
-    /// Reads the rows as they are at one moment, while others write. `note` looks at the machine at that moment: shortly and in
-    /// memory, since it is held for that. When there are places for readers is up to others who read.
+    /// Runs `read` on a point-in-time view of the rows, concurrently with writes. `capture` sees the state
+    /// machine at the same point in time. It runs under the lock, so it must be fast and must not access the
+    /// disk. The call waits while all read permits are in use.
     pub async fn read_rows<N: Send, T: Send>(
         &self,
         note: impl FnOnce(&Machine) -> N,
         read: impl FnOnce(&Rows<'_>, N) -> T + Send,
     ) -> T {
-        let _place = self.inner.readers.acquire().await.expect("the places are never closed");
+        let _place = self.inner.readers.acquire().await.expect("the semaphore is never closed");
         let shared = &self.inner.shared;
-        // A state that is not written any more can still be read.
+        // Ignore the error, because the state remains readable after its flusher has stopped.
         let _ = shared.wait_until(|| shared.can_be_frozen()).await;
         self.frozen(note, |rows, noted| giving_way(|| read(rows, noted)))
     }
 
-    /// The database is asked for its snapshot before the tables are held, since it may let one wait. A layer that went to disk
-    /// meanwhile is in neither of them, which is rare: then both are taken again.
+    /// Takes the RocksDB snapshot before locking the tables, because taking it may block. In the rare case
+    /// that a write buffer is written in between, it would be missing from both, so the attempt is repeated.
     fn frozen<N, T>(&self, note: impl FnOnce(&Machine) -> N, read: impl FnOnce(&Rows<'_>, N) -> T) -> T {
         let machine = &self.inner.shared.machine;
         loop {
@@ -59,7 +62,8 @@ impl State {
 }
 
 impl Shared {
-    /// Whether little is active. If it is much, it is sealed, unless the disk is behind.
+    /// Returns whether the active write buffer is small enough to copy. A larger one is sealed, unless the
+    /// disk is behind.
     fn can_be_frozen(&self) -> bool {
         let is_little = self.machine.read().tables().can_be_frozen();
         is_little || self.seal(&mut self.machine.write())

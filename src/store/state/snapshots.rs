@@ -1,4 +1,5 @@
-//! Building and installing snapshots. Both take the disk as it is: they block, and run where blocking is allowed.
+//! Builds and installs snapshots. Both operations block on the disk, so they must run where blocking is
+//! allowed.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::failpoint::failpoint;
 use crate::machine::Machine;
 
 impl State {
-    /// Builds a snapshot of what is on disk; whoever wants the newest state in it flushes first.
+    /// Builds a snapshot of the database. Flush first to include the contents of the write buffers.
     pub(super) fn build_snapshot(&self) -> Result<SnapshotData, StateError> {
         let inner = &self.inner;
         let _alone = inner.snapshot_work.lock();
@@ -22,7 +23,8 @@ impl State {
         let building = OwnedDir::temporary(inner.place.fresh(Role::Building));
         let base = inner.shared.base();
         base.checkpoint(building.path())?;
-        // Entries are applied and flushed meanwhile: only the checkpoint knows where it stands.
+        // Entries are applied and flushed concurrently, so the position must be read from the checkpoint
+        // itself.
         let (last_log_id, last_membership) = marks::read(&*inner.engines.read_state(building.path())?)?;
         let meta = SnapshotMeta { last_log_id, last_membership };
         failpoint!("snapshot::before_save");
@@ -35,7 +37,7 @@ impl State {
         Ok(snapshot)
     }
 
-    /// Replaces the state by that of a snapshot, which was verified when it was received.
+    /// Replaces the state with a snapshot that was verified when it was received.
     pub(super) fn install(&self, meta: &SnapshotMeta, data: &SnapshotData) -> Result<(), StateError> {
         let inner = &self.inner;
         let _alone = inner.snapshot_work.lock();
@@ -66,7 +68,8 @@ impl State {
 }
 
 impl Inner {
-    /// Writes down what the checkpoint consists of, and makes all of it durable. Tables are so since their flush.
+    /// Writes the checkpoint's manifest and makes all its files durable. SST files were already synced when
+    /// they were flushed.
     fn describe(&self, dir: &Path, meta: SnapshotMeta) -> Result<Manifest, StateError> {
         let previous = self.current_snapshot.lock().clone();
         let previous = previous.as_ref().map(|snapshot| (snapshot.path(), snapshot.manifest()));
@@ -79,7 +82,7 @@ impl Inner {
         Ok(manifest)
     }
 
-    /// Makes a snapshot from elsewhere one of ours.
+    /// Links a received snapshot into a local snapshot directory.
     fn adopt(&self, data: &SnapshotData) -> Result<SnapshotData, StateError> {
         let building = OwnedDir::temporary(self.place.fresh(Role::Building));
         data.link_into(building.path(), Linked::Snapshot)?;
@@ -87,7 +90,7 @@ impl Inner {
         Ok(SnapshotData::new(OwnedDir::temporary(path), data.manifest().clone()))
     }
 
-    /// A database with a snapshot's content, opened and looked into before anything depends on it.
+    /// Creates and opens a database from a snapshot, and checks its position before it becomes active.
     fn prepare(&self, data: &SnapshotData, dir: &Path) -> Result<Arc<dyn StateEngine>, StateError> {
         data.link_into(dir, Linked::Database)?;
         let base = self.engines.open_state(dir)?;
@@ -95,7 +98,8 @@ impl Inner {
         if last_log_id == data.meta().last_log_id { Ok(base) } else { Err(StateError::Position) }
     }
 
-    /// Makes it the current snapshot unless there is a newer one; the other goes with its last handle.
+    /// Makes `snapshot` the current snapshot, unless a newer one exists. The older snapshot is deleted with
+    /// its last handle.
     fn take_over(&self, snapshot: &SnapshotData) {
         let mut current = self.current_snapshot.lock();
         let is_newer = |old: &SnapshotData| old.meta().last_log_id > snapshot.meta().last_log_id;
@@ -105,7 +109,7 @@ impl Inner {
         snapshot.keep();
         snapshot.guard(&self.engines, &self.shared.on_fatal);
         let old = current.replace(snapshot.clone());
-        // To remove its files takes long.
+        // Release the lock first, because deleting the old snapshot's files is slow.
         drop(current);
         if let Some(old) = old {
             old.let_go();

@@ -1,9 +1,12 @@
-//! SIGKILL at random moments: a child writes log, votes, state and snapshots at full speed and says what was acknowledged;
-//! its parent kills it, opens what is left, and holds it to every promise. The same directory goes through all cycles.
-//! Every other time the parent also does what a power cut might: it takes from the log's newest write-ahead file what was
-//! written after the last sync. Then a state that ran ahead of its log would show, and an acknowledgement before the sync.
+//! Crash test with SIGKILL at random moments.
 //!
-//! `CYCLES=200 cargo test ... sigkill` runs more of them; `SEED` runs one again, as far as timing allows.
+//! A child process writes log entries, votes, state and snapshots at full speed, and prints each
+//! acknowledgement. The parent kills it, reopens the directory and checks every durability guarantee. All
+//! cycles use the same directory. In every second cycle the parent also simulates a power cut by truncating
+//! the log's newest WAL file to its last synced size. That exposes a state that ran ahead of its log, and an
+//! acknowledgement that was sent before the sync.
+//!
+//! `CYCLES=200 cargo test ... sigkill` runs more cycles. `SEED` repeats a run, as far as timing allows.
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::FileExt;
@@ -27,11 +30,11 @@ use crate::machine::{Base, Machine};
 const CYCLES: u64 = 30;
 const DIR: &str = "RAFTSMAN_CRASH_DIR";
 const CHILD_SEED: &str = "RAFTSMAN_CRASH_SEED";
-/// The disk under the log is slow at times, so that the state could run ahead if nothing held it, and power cuts find
-/// something that is written and not synced.
+/// Every fourth log sync is delayed. The state could then run ahead if nothing prevented it, and power cuts
+/// find unsynced writes.
 const SLOW_EVERY: u64 = 4;
 const SLOW: Duration = Duration::from_millis(15);
-/// Lines after which a child is killed at the latest.
+/// The maximum number of output lines before the child is killed.
 const LINES_MAX: u64 = 250;
 
 #[test]
@@ -52,27 +55,27 @@ fn after_sigkill_nothing_acknowledged_is_lost_and_state_is_whole_and_behind_its_
     let Expected { said, met, .. } = expected;
     println!("{cycles} cycles: {said:?}, {met:?}");
     let reached = [said.acked, said.vote, said.snapshots, met.replayed, met.purged, met.cut];
-    assert!(reached.iter().all(|count| *count > 0), "the rare things were met");
+    assert!(reached.iter().all(|count| *count > 0), "the run must reach every rare case");
 }
 
-/// What children said before they were killed, over all cycles.
+/// The progress that the children reported before they were killed, over all cycles.
 #[derive(Debug, Default)]
 struct Said {
-    /// Entries before this were acknowledged.
+    /// All entries before this index were acknowledged.
     acked: u64,
     vote: u64,
     snapshots: u64,
 }
 
-/// How often the interesting things were found.
+/// Counts the rare cases that the test reached.
 #[derive(Debug, Default)]
 struct Met {
-    /// Entries that the log had and the state on disk had not.
+    /// Entries that were in the log but not yet in the durable state.
     replayed: u64,
     purged: u64,
-    /// Entries that were to be cut off when the child was killed.
+    /// Uncommitted entries that were awaiting truncation when the child was killed.
     junk: u64,
-    /// Power cuts that took something away.
+    /// Power cuts that lost data.
     cut: u64,
 }
 
@@ -83,7 +86,7 @@ struct Expected {
     reference: Reference,
 }
 
-/// What the state should be, from the entries alone.
+/// A reference model that computes the expected state from the entries alone.
 struct Reference {
     base: Arc<MemBase>,
     machine: Machine,
@@ -99,7 +102,7 @@ impl Default for Reference {
 }
 
 impl Reference {
-    /// The rows on disk when everything up to `last` is applied.
+    /// Applies the entries through `last` and writes the result to the base store.
     fn advance(&mut self, last: u64) {
         while self.next <= last {
             let entry = entry(self.next);
@@ -129,10 +132,10 @@ fn run_and_kill(dir: &Path, seed: u64, lines: u64, said: &mut Said) {
         said.hear(&line);
     }
     child.kill().unwrap();
-    // What was said before the kill counts, also if it was not heard yet.
+    // Lines printed before the kill count, even if the parent had not read them yet.
     output.filter(|line| line.starts_with("crash ")).for_each(|line| said.hear(&line));
     let status = child.wait().unwrap();
-    assert_eq!(status.code(), None, "the child was killed; it did not end by itself: {status}");
+    assert_eq!(status.code(), None, "the child must be killed, but it exited by itself: {status}");
 }
 
 fn spawn(dir: &Path, seed: u64) -> Child {
@@ -147,7 +150,7 @@ fn spawn(dir: &Path, seed: u64) -> Child {
 
 impl Said {
     fn hear(&mut self, line: &str) {
-        // The last line may be torn; what follows its number tells.
+        // The last line may be incomplete. The trailing "." proves that its number is complete.
         match line.split(' ').collect::<Vec<_>>()[..] {
             ["crash", "acked", end, "."] => self.acked = self.acked.max(end.parse().unwrap()),
             ["crash", "vote", term, "."] => self.vote = self.vote.max(term.parse().unwrap()),
@@ -157,7 +160,7 @@ impl Said {
     }
 }
 
-/// The newest write-ahead file of the log, and its size.
+/// Returns the name and the size of the log's newest WAL file.
 fn wal(dir: &Path) -> (String, u64) {
     let files = std::fs::read_dir(dir.join("log")).unwrap().map(|entry| entry.unwrap().path());
     let newest =
@@ -165,13 +168,14 @@ fn wal(dir: &Path) -> (String, u64) {
     (newest.file_name().unwrap().to_string_lossy().into_owned(), newest.metadata().unwrap().len())
 }
 
-/// Where a child writes down, in one write, what [`wal`] gave before the last sync that succeeded.
+/// Returns the file in which the child atomically records the result of [`wal`] from before the last
+/// successful sync.
 fn synced_file(dir: &Path) -> PathBuf {
     dir.with_extension("synced")
 }
 
 impl Expected {
-    /// Takes away what was not synced.
+    /// Simulates a power cut by discarding the unsynced end of the WAL.
     fn cut_power(&mut self, dir: &Path) {
         let Ok(synced) = std::fs::read_to_string(synced_file(dir)) else { return };
         // Empty if the child was killed before its first sync.
@@ -188,7 +192,7 @@ impl Expected {
 
     fn check(&mut self, dir: &Path) {
         self.check_raw_state(dir);
-        // Opening checks for holes and damage, and that the state is not ahead of the log.
+        // Opening checks for gaps and damage, and that the state is not ahead of the log.
         let store = Store::open(dir, options(EAGER)).unwrap();
         let applied = index(store.state.position().unwrap().0);
         runtime().block_on(self.check_log(store.log.clone(), applied));
@@ -220,7 +224,7 @@ impl Expected {
         }
     }
 
-    /// Row by row, before anything else opens it.
+    /// Compares the state database with the reference row by row, before the store opens it.
     fn check_raw_state(&mut self, dir: &Path) {
         let Ok(current) = std::fs::read_to_string(dir.join("state/CURRENT")) else { return };
         let path = dir.join("state").join(current.trim());
@@ -230,15 +234,15 @@ impl Expected {
         let base = RocksBase::open(&path).unwrap();
         let Some(applied) = index(marks::read(&base).unwrap().0) else { return };
         self.reference.advance(applied);
-        // Consensus' marks come first; the reference has none.
+        // Skip the Raft metadata rows, which sort first. The reference does not have them.
         let (from, to) = (crate::machine::Key::Meta.to_bytes(), [255; 4]);
         let (is, should) =
             (base.scan(&from, &to, usize::MAX), self.reference.base.scan(&from, &to, usize::MAX));
-        assert!(is == should, "the state at {applied} is torn");
+        assert!(is == should, "the state at index {applied} differs from the reference");
     }
 }
 
-/// What a leader might have left that never was committed: it is cut off and replaced.
+/// Returns an entry like one that a deposed leader never committed. It is later truncated and replaced.
 fn junk(index: u64) -> Entry {
     Entry {
         log_id: log_id(1, index),
@@ -246,7 +250,7 @@ fn junk(index: u64) -> Entry {
     }
 }
 
-/// Not a test of its own: what [`after_sigkill_nothing_acknowledged_is_lost_and_state_is_whole_and_behind_its_log`] kills.
+/// The child process that the SIGKILL test above starts and kills. It is not a test itself.
 #[test]
 #[ignore = "it runs until it is killed, and only as a child of the test above"]
 fn child() {
@@ -259,7 +263,7 @@ fn child() {
     });
 }
 
-/// A store that notes, after each sync and before anybody is told of it, how much of the log is durable.
+/// Opens a store that records the durable size of the WAL after each sync, before any acknowledgement.
 fn open_watched(dir: &Path) -> Store {
     let (at, before, file) = (dir.to_owned(), Arc::new(Mutex::new(None)), synced_file(dir));
     let after = Arc::clone(&before);
@@ -302,7 +306,7 @@ impl Victim {
         }
     }
 
-    /// As openraft does it: what the log has and the state has not is applied again; a wrong tail is cut off.
+    /// Recovers as openraft does: replays the unapplied entries and truncates a conflicting log suffix.
     async fn recover(&mut self) {
         let applied = index(self.store.state.position().unwrap().0).map_or(0, |applied| applied + 1);
         self.vote = self.store.log.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
@@ -320,7 +324,8 @@ impl Victim {
         self.store.log.truncate_after(last).await.unwrap();
     }
 
-    /// Applied before it is durable here, as on a follower whose peers were quicker.
+    /// Appends entries and applies them before they are durable locally, as a follower does when its peers
+    /// are faster.
     async fn append(&mut self) {
         let end = self.next + self.random.u64(1..6);
         let entries: Vec<_> = (self.next..end).map(entry).collect();

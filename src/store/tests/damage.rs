@@ -1,4 +1,5 @@
-//! A start tells a torn tail from damage to synced data, and rebuilds what the node's own files still have.
+//! Tests that startup distinguishes a torn tail from damage to synced data, and rebuilds from local files
+//! where it can.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use super::{EAGER, Told, append_durably, apply, entry, index, options, rocks, ru
 
 const ENTRIES: u64 = 40;
 
-/// A member of a cluster that has voted in term 1 and synced [`ENTRIES`] entries, one at a time.
+/// Creates a cluster member that has voted in term 1 and synced [`ENTRIES`] entries, one at a time.
 async fn member() -> (TempDir, Store) {
     let dir = tempfile::tempdir().unwrap();
     let mut store = start(dir.path());
@@ -27,7 +28,7 @@ async fn member() -> (TempDir, Store) {
     (dir, store)
 }
 
-/// The same with a snapshot of all entries, and the first half of the log purged.
+/// Like [`member`], with a snapshot of all entries and the first half of the log purged.
 async fn member_with_snapshot() -> (TempDir, Store) {
     let (dir, mut store) = member().await;
     apply(&store.state, (0..ENTRIES).map(entry)).await.unwrap();
@@ -44,7 +45,7 @@ fn repair_after_start(dir: &Path) -> Option<Repair> {
     start(dir).data_dir.repair()
 }
 
-/// The last name in `dir` that contains `part`.
+/// Returns the last path in `dir` whose name contains `part`.
 fn find(dir: &Path, part: &str) -> PathBuf {
     dir.join(files::names(dir).unwrap().into_iter().rfind(|name| name.contains(part)).unwrap())
 }
@@ -184,7 +185,7 @@ fn damage_that_a_running_node_finds_stops_it() {
 
     drop(store);
 
-    // A database of its own, because cached blocks would hide the damage.
+    // Open a separate database, because cached blocks would hide the damage.
     let base = rocks().open_state(&find(&dir.path().join("state"), "db-")).unwrap();
     assert!(base.check_reads().is_ok());
     assert!(damage::read_all(&*Arc::clone(&base).as_base()).is_err());

@@ -1,4 +1,5 @@
-//! The state behind its log: what waits, what is lost by a restart, who is told.
+//! Tests flushing the state: it waits for the log, reverts to the last flush on restart, and invokes its
+//! callbacks.
 
 use std::sync::Arc;
 
@@ -50,12 +51,12 @@ fn state_goes_to_disk_only_behind_the_log_and_apply_waits_when_two_layers_do() {
             tokio::task::yield_now().await;
         }
         let stuck = state.machine().read().applied_index();
-        assert!(!applying.is_finished() && stuck < 1000, "stuck at {stuck}, with the log nowhere");
+        assert!(!applying.is_finished() && stuck < 1000, "applying must stall while the log is not durable; reached index {stuck}");
         assert_eq!(state.durable_index(), None);
         log.raise(500);
         while !log.covers(1999) {
             let applied = state.machine().read().applied_index();
-            assert!(state.durable_index() <= log.get(), "never ahead of the log");
+            assert!(state.durable_index() <= log.get(), "the durable state must never be ahead of the log");
             log.raise(applied + 1);
             tokio::task::yield_now().await;
         }
@@ -79,7 +80,7 @@ fn a_large_layer_is_durable_without_a_flush() {
         let durable = state.durable_index();
         drop(state);
         let state = open(dir.path(), &log, options(never));
-        assert!(index(state.position().unwrap().0) >= durable, "what was called durable is there");
+        assert!(index(state.position().unwrap().0) >= durable, "entries reported as durable must survive a restart");
     });
 }
 
@@ -105,7 +106,7 @@ fn an_entry_that_cannot_be_applied_stops_the_node() {
         apply(&state, [entry(5)]).await.unwrap();
         apply(&state, [entry(5)]).await.unwrap_err();
     });
-    assert_eq!(told.all(), ["entry 1.5 could not be applied: storage failed: applying it panicked"]);
+    assert_eq!(told.all(), ["failed to apply entry 1.5: storage failed: the state machine panicked"]);
 }
 
 #[test]
@@ -124,13 +125,13 @@ fn a_node_whose_log_lost_what_its_state_has_is_refused() {
         drop(log);
         let error = Store::open(dir.path(), options(EAGER)).unwrap_err();
         assert!(error.to_string().contains("synced up to entry 49"), "{error}");
-        // The state shows it too, where there is no sync record.
+        // Without a sync record, the state's position still reveals the loss.
         std::fs::remove_file(dir.path().join("synced")).unwrap();
         match Store::open(dir.path(), options(EAGER)) {
             Err(StoreError::LogBehindState { applied, last }) => {
                 assert_eq!((applied, last), (log_id(1, 49), Some(log_id(1, 9))));
             }
-            other => panic!("it should be refused: {other:?}"),
+            other => panic!("expected LogBehindState, got {other:?}"),
         }
     });
 }

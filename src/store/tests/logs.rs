@@ -1,4 +1,4 @@
-//! The log across restarts: what is kept, what is read, what is refused.
+//! Tests the Raft log: persistence across restarts, bounded reads and rejected operations.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ fn a_log_is_as_it_was_after_a_restart() {
         assert_eq!(index(log.read_committed().await.unwrap()), Some(80));
         assert_eq!((index(log.purged_log_id()), index(log.last_log_id())), (Some(9), Some(90)));
         assert_eq!(log.try_get_log_entries(..).await.unwrap(), (10..=90).map(entry).collect::<Vec<_>>());
-        assert_eq!(log.flushed_index().get(), Some(90), "what was found is durable");
+        assert_eq!(log.flushed_index().get(), Some(90), "recovered entries must count as durable");
     });
 }
 
@@ -52,7 +52,7 @@ fn reads_for_replication_are_bounded_and_the_stream_for_apply_is_whole() {
             }
             let part = log.limited_get_log_entries(100, 3000).await.unwrap();
             assert_eq!(indexes(&part), (100..100 + part.len() as u64).collect::<Vec<_>>());
-            assert!(part.len() > 100 && part.len() < 2000, "{} entries are about a MiB", part.len());
+            assert!(part.len() > 100 && part.len() < 2000, "expected about 1 MiB of entries, got {} entries", part.len());
             let stream = log.entries_stream(5..2999).await;
             let all: Vec<Entry> = stream.try_collect().await.unwrap();
             assert_eq!(all, (5..2999).map(entry).collect::<Vec<_>>());
@@ -96,7 +96,7 @@ fn random_operations_leave_what_a_simple_list_would_hold() {
             assert_eq!(read, (from.max(first)..to.min(end)).map(entry).collect::<Vec<_>>());
         }
     });
-    assert!(reopened > 3 && cut > 10 && first > 0, "met {reopened} reopens, {cut} cuts, purged to {first}");
+    assert!(reopened > 3 && cut > 10 && first > 0, "too little coverage: {reopened} reopens, {cut} truncations, purged to {first}");
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn a_log_that_would_be_purged_beyond_durable_state_stops_the_node() {
         append(&mut log, vec![entry(0)]).await.await.unwrap().unwrap();
         log.purge(log_id(1, 0)).await.unwrap_err();
     });
-    assert_eq!(told.all(), ["the log was to be purged up to 0, but the state is durable only up to None"]);
+    assert_eq!(told.all(), ["cannot purge the log up to entry 0: the state is durable only up to None"]);
 }
 
 #[test]
@@ -122,5 +122,5 @@ fn an_entry_with_a_gap_before_it_stops_the_node() {
         let gap = vec![Entry { log_id: log_id(1, 2), payload: Payload::Blank }];
         log.append(gap, super::IOFlushed::signal(done)).await.unwrap_err();
     });
-    assert_eq!(told.all(), ["entry 2 was to be appended where 1 should come"]);
+    assert_eq!(told.all(), ["cannot append entry 2: the next log index is 1"]);
 }

@@ -1,4 +1,5 @@
-//! Many rows at once are the same rows as one by one, wherever they lie and whatever was deleted between them.
+//! Tests that `get_many` returns the same rows as point lookups, for any key distribution and any deletions
+//! in between.
 
 use super::super::engine::StateEngine as _;
 use super::super::rocks::RocksBase;
@@ -25,7 +26,7 @@ fn many_rows_at_once_are_what_each_is_alone() {
     let row = |number| Some(Row::Finished(vec![run(number)]));
     base.write_durably(&Layer::of(1, (0..ROWS).map(|number| (key(number), row(number))))).unwrap();
     for round in 2..40 {
-        // Deleted in one piece, and here and there; some come again as other rows.
+        // Delete a contiguous block and scattered rows, and write some keys again with different values.
         let piece = random.u64(0..ROWS);
         let mut changes: Vec<_> =
             (piece..piece + random.u64(0..2_000)).map(|number| (key(number), None)).collect();
@@ -34,7 +35,8 @@ fn many_rows_at_once_are_what_each_is_alone() {
         let layer = Layer::of(round, changes.into_iter());
         if random.bool() { base.write(&layer) } else { base.write_durably(&layer) }.unwrap();
         let first = random.u64(0..ROWS);
-        // Neighbours, some of them missing; one in so many; all over the place, some twice.
+        // Three access patterns: adjacent keys with gaps, evenly spaced keys, and random keys with
+        // duplicates.
         let mut neighbours: Vec<u64> =
             (first..first + random.u64(0..1_000)).filter(|_| random.u8(..) > 20).collect();
         random.shuffle(&mut neighbours);
@@ -45,7 +47,7 @@ fn many_rows_at_once_are_what_each_is_alone() {
             let alone: Vec<_> = keys.iter().map(|key| base.get(key).unwrap()).collect();
             assert!(
                 base.get_many(keys).unwrap() == alone,
-                "round {round}: {} rows from {first} on",
+                "round {round}: get_many differs for {} rows starting at {first}",
                 wanted.len()
             );
         }

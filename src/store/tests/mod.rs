@@ -1,4 +1,4 @@
-//! Tests of the store as a whole: openraft's suite, SIGKILL, torn logs, snapshots; and what they share.
+//! Tests of the whole store (openraft's suite, SIGKILL, torn logs, snapshots) and their shared helpers.
 
 mod crash;
 mod damage;
@@ -29,7 +29,7 @@ use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, TaskId, Timestamp};
 use crate::machine::command::{Cancel, JobRef, RequestKey, Submit};
 use crate::machine::{Command, LogEntry};
 
-/// The seed of a random test: printed, and taken from `SEED` to run one again.
+/// Returns and prints the seed of a random test. Set `SEED` to repeat a run.
 pub(super) fn seed(test: &str) -> u64 {
     let seed =
         std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(|| fastrand::u64(..));
@@ -37,17 +37,17 @@ pub(super) fn seed(test: &str) -> u64 {
     seed
 }
 
-/// Layers and flushes so small that a short test has many.
+/// Thresholds so small that a short test seals and flushes many write buffers.
 const EAGER: FlushPolicy =
     FlushPolicy { seal_bytes: 32 << 10, seal_age: Duration::from_millis(20), flush_bytes: 128 << 10 };
 
-/// Options of a test where storage must not fail.
+/// Returns options that panic on a fatal storage error.
 fn options(flush: FlushPolicy) -> StateOptions {
     let on_fatal: OnFatal = Arc::new(|why| panic!("storage failed: {why}"));
     StateOptions { flush, on_applied: Arc::new(|_| ()), on_level: Arc::new(|_| Ok(())), on_fatal }
 }
 
-/// Collects what it is told.
+/// Records the arguments of the store's callbacks.
 #[derive(Clone, Debug, Default)]
 struct Told(Arc<Mutex<Vec<String>>>);
 
@@ -75,9 +75,9 @@ fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().build().unwrap()
 }
 
-/// The entry that the tests' logs have at `index`: the same in every process, so that any of them can say what is right.
+/// Returns the test entry at `index`. It is deterministic, so every process can compute the expected log.
 ///
-/// A few hundred keys that change again and again: what is torn shows.
+/// The entries repeatedly change a few hundred keys, which makes a partially written state detectable.
 fn entry(index: u64) -> Entry {
     let payload = match index % 50 {
         _ if index == 0 => Payload::Membership(membership(1)),
@@ -128,7 +128,7 @@ fn random_bytes(random: &mut fastrand::Rng, bytes_max: usize) -> Bytes {
     std::iter::repeat_with(|| random.u8(..)).take(length).collect()
 }
 
-/// Appends, and gives what becomes ready when all of it is durable.
+/// Appends entries and returns a receiver that completes when they are durable.
 async fn append(log: &mut LogStore, entries: Vec<Entry>) -> OneshotReceiverOf<Types, std::io::Result<()>> {
     let (done, synced) = Types::oneshot();
     log.append(entries, IOFlushed::signal(done)).await.unwrap();

@@ -1,4 +1,4 @@
-//! Rows of one moment, read while others write.
+//! Tests point-in-time reads that run concurrently with writes.
 
 use std::ops::Bound;
 use std::sync::{Arc, mpsc};
@@ -29,13 +29,13 @@ fn who_reads_sees_one_moment_and_holds_up_nobody_who_writes() {
                 let before = all(rows);
                 begins.send(()).unwrap();
                 written.recv().unwrap();
-                assert!(before.len() > 300 && all(rows) == before, "a moment does not change");
+                assert!(before.len() > 300 && all(rows) == before, "a point-in-time view must not change");
                 (rows.meta().applied, rows.meta().digest == digest)
             };
             reader.read_rows(|machine| machine.digest(), read).await
         });
         tokio::task::spawn_blocking(move || begun.recv().unwrap()).await.unwrap();
-        // It reads all the time, and many layers go to disk.
+        // Many write buffers are flushed while the reader holds its view.
         apply(&state, (300..1500).map(entry)).await.unwrap();
         state.flush().await.unwrap();
         assert_eq!(state.durable_index(), Some(1499));

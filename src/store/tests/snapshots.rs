@@ -1,4 +1,4 @@
-//! Snapshots: built, sent, received, installed; and everything that must not be taken for one.
+//! Tests building, sending, receiving and installing snapshots, and the rejection of broken transfers.
 
 use std::fs;
 use std::path::Path;
@@ -27,7 +27,7 @@ async fn build(state: &State) -> SnapshotData {
     builder.build_snapshot().await.unwrap().snapshot
 }
 
-/// Sends it as the network would, chunk by chunk.
+/// Transfers a snapshot chunk by chunk, as the network would.
 fn send(from: &SnapshotData, to: &State) -> Result<SnapshotData, TransferError> {
     let mut receiver = to.receive_snapshot()?;
     for chunk in from.reader()? {
@@ -69,7 +69,7 @@ fn a_state_of_more_than_256_mib_goes_to_another_node_and_survives_its_restart() 
         }
         let snapshot = build(&source).await;
         assert!(snapshot.bytes() > 256 * MIB as u64, "{} bytes", snapshot.bytes());
-        assert!(source.durable_index() >= index(snapshot.meta().last_log_id), "a snapshot is durable");
+        assert!(source.durable_index() >= index(snapshot.meta().last_log_id), "the state must be durable up to the snapshot");
         let received = send(&snapshot, &target).unwrap();
         install(&target, received).await;
         let digest = source.machine().read().digest();
@@ -79,7 +79,7 @@ fn a_state_of_more_than_256_mib_goes_to_another_node_and_survives_its_restart() 
         drop(target);
 
         let target = open(there.path(), FlushPolicy::default());
-        assert_eq!(target.machine().read().digest(), digest, "reverted to what was installed");
+        assert_eq!(target.machine().read().digest(), digest, "a restart must revert to the installed snapshot");
         assert_eq!(target.current_snapshot().unwrap().meta(), snapshot.meta());
         let key = crate::machine::Key::TaskKey(
             crate::domain::NodeGroup::new("trade").unwrap(),
@@ -98,7 +98,8 @@ fn installing_drops_layers_and_indexes_of_before_and_tells_whoever_waits() {
         let source = open(here.path(), EAGER);
         apply(&source, (0..500).map(entry)).await.unwrap();
         let snapshot = build(&source).await;
-        // The log of this one is not durable, so its layers cannot be written: they must go with the old state.
+        // The target's log is not durable, so its write buffers cannot be written. They must be discarded
+        // with the old state.
         let (log, mut options) = (Arc::new(FlushedIndex::default()), options(EAGER));
         options.on_applied = told.on_applied();
         let target =
@@ -116,7 +117,7 @@ fn installing_drops_layers_and_indexes_of_before_and_tells_whoever_waits() {
         assert_eq!(
             names(there.path()).len(),
             3,
-            "CURRENT, a generation, a snapshot: {:?}",
+            "expected CURRENT, one generation and one snapshot: {:?}",
             names(there.path())
         );
     });
@@ -136,7 +137,7 @@ fn a_snapshot_under_transfer_outlives_newer_ones_and_goes_then() {
         let path = old.path().to_owned();
         assert!(path != new.path() && path.exists());
         drop(old);
-        assert!(reader.by_ref().all(|chunk| chunk.is_ok()), "its files are still there");
+        assert!(reader.by_ref().all(|chunk| chunk.is_ok()), "the old snapshot's files must still exist");
         drop(reader);
         assert!(!path.exists());
         assert_eq!(state.current_snapshot().unwrap().path(), new.path());
@@ -163,24 +164,24 @@ fn a_broken_stream_is_never_taken_for_a_snapshot() {
             receiver.finish()
         };
         for length in 0..chunks.len() {
-            receive(&chunks[..length]).expect_err("a stream that ends early");
+            receive(&chunks[..length]).expect_err("a truncated stream must be rejected");
         }
         for _ in 0..50 {
             let mut lost = chunks.clone();
             lost.remove(random.usize(0..chunks.len()));
-            receive(&lost).expect_err("a chunk is missing");
+            receive(&lost).expect_err("a stream with a missing chunk must be rejected");
             let mut swapped = chunks.clone();
             let at = random.usize(1..chunks.len());
             swapped.swap(at - 1, at);
-            receive(&swapped).expect_err("two chunks are exchanged");
-            receive(&flipped(chunks.clone(), &mut random)).expect_err("a bit is wrong");
+            receive(&swapped).expect_err("a stream with swapped chunks must be rejected");
+            receive(&flipped(chunks.clone(), &mut random)).expect_err("a stream with a flipped bit must be rejected");
         }
         for name in ["../CURRENT", "a/b", ".hidden", "", "\n"] {
             let evil = [SnapshotChunk::File { name: name.into(), bytes: 0 }];
             assert!(matches!(receive(&evil), Err(TransferError::Name(_))), "{name:?}");
         }
-        assert_eq!(names(there.path()).len(), 2, "nothing is left over: {:?}", names(there.path()));
-        receive(&chunks).expect("the whole stream is fine");
+        assert_eq!(names(there.path()).len(), 2, "failed transfers must leave no files: {:?}", names(there.path()));
+        receive(&chunks).expect("the complete stream must be accepted");
     });
 }
 

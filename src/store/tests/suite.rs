@@ -1,4 +1,4 @@
-//! openraft's own suite for logs and state machines.
+//! Runs openraft's conformance suite for log stores and state machines.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::super::state::{DurableIndex, FlushPolicy, State, StateMachine};
 use super::super::types::Types;
 use super::{options, rocks};
 
-/// Log and state that know nothing of each other: the suite drives either without the other.
+/// Builds a log and a state that do not wait for each other, because the suite drives them independently.
 struct Apart;
 
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Apart {

@@ -1,4 +1,5 @@
-//! Layers that go to disk as tables of their own: what they delete, row by row or in ranges, is gone, and nothing else with it.
+//! Tests write buffers that are ingested as SST files: their point and range deletions remove exactly the
+//! intended rows.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,7 @@ use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 use crate::machine::row::Row;
 use crate::machine::{Base as _, Key, Layer};
 
-/// At most so many new rows a layer, in either table.
+/// The maximum number of new rows per write buffer and table.
 const NEW: u64 = 5_000;
 const KEPT: u64 = 10_000;
 
@@ -35,7 +36,7 @@ fn what_layers_delete_is_gone_and_nothing_else() {
         let new = next..next + random.u64(0..NEW);
         let old = new.start.saturating_sub(KEPT);
         next = new.end;
-        // Of some layers all that is old goes, of others a few rows stay.
+        // Some buffers delete all old rows, and others retain a few.
         let one_stays_of = *random.choice(&[usize::MAX, 2_000, 50]).unwrap();
         let mut changes = Vec::new();
         for (key, rows) in &mut tables {
@@ -46,7 +47,7 @@ fn what_layers_delete_is_gone_and_nothing_else() {
                 }
                 stays
             });
-            // Some keys are used again, mostly within what went long ago.
+            // Reuse some keys, mostly ones that were deleted long ago.
             let again = (0..random.u64(0..5)).map(|_| random.u64(0..=old));
             for number in again.chain(new.clone()).collect::<Vec<_>>() {
                 rows.insert(number);
@@ -64,8 +65,8 @@ fn what_layers_delete_is_gone_and_nothing_else() {
     }
 }
 
-/// Rows go about in the order in which they came, but for some that stay, and for neighbours that go before or after them. Task keys
-/// come again.
+/// Rows are deleted roughly in insertion order, except that some are retained and some neighbours are deleted
+/// earlier or later. Task keys are reused.
 #[test]
 fn what_layers_clear_is_gone_for_all_but_those_who_read_on() {
     let mut random = fastrand::Rng::with_seed(seed("layers with ranges"));
@@ -110,7 +111,7 @@ fn what_layers_clear_is_gone_for_all_but_those_who_read_on() {
         let before = reader.as_deref().map(all);
         let layer = Layer::of(round, changes.into_iter()).with_cleared(ranges);
         if random.u8(0..8) == 0 { base.write(&layer) } else { base.write_durably(&layer) }.unwrap();
-        assert!(reader.as_deref().map(all) == before, "round {round}: whoever reads on");
+        assert!(reader.as_deref().map(all) == before, "round {round}: an open view must not change");
         drop(reader);
         let expected =
             tables.iter().flat_map(|(key, rows)| rows.iter().map(|number| key(*number).to_bytes()));
@@ -126,5 +127,5 @@ fn what_layers_clear_is_gone_for_all_but_those_who_read_on() {
     assert!(reopened > 3 && came_again > 10, "{reopened}, {came_again}");
     let rows: usize = tables.iter().map(|(_, rows)| rows.len()).sum();
     let per_row = base.usage().sst_bytes / rows as u64;
-    assert!(per_row < 100, "{per_row} bytes a row: what is gone stays on disk");
+    assert!(per_row < 100, "{per_row} bytes per row: deleted rows still take disk space");
 }

@@ -1,4 +1,5 @@
-//! A power cut tears the end of the log's write-ahead file: what was synced is there, the rest is a prefix or gone.
+//! Tests a WAL whose end was torn by a power cut: all synced entries survive, followed by at most a prefix of
+//! the others.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ fn open(dir: &Path) -> LogStore {
     LogStore::open(dir, Arc::new(DurableIndex::everything()), fatal::end_process()).unwrap()
 }
 
-/// The newest write-ahead file.
+/// Returns the newest WAL file.
 fn wal(dir: &Path) -> PathBuf {
     let files = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max().unwrap()
@@ -36,7 +37,7 @@ fn a_torn_log_keeps_what_was_synced_and_has_no_hole() {
     let mut random = fastrand::Rng::with_seed(seed("store_torn_log"));
     let dir = tempfile::tempdir().unwrap();
     let (original, mut lost, mut kept) = (dir.path().join("log"), 0, 0);
-    // Size of the file, entries and vote, at each moment when all of it had been synced.
+    // The WAL size, the number of entries and the term at each point when everything was synced.
     let mut synced = vec![(0, 0, 0)];
     let runtime = runtime();
     runtime.block_on(async {
@@ -49,7 +50,7 @@ fn a_torn_log_keeps_what_was_synced_and_has_no_hole() {
             log.save_vote(&Vote::new(term, 1)).await.unwrap();
             synced.push((fs::metadata(wal(&original)).unwrap().len(), end, term));
         }
-        // As a crash leaves it: the files are copied while the database is open.
+        // Copy the files while the database is open, as a crash would leave them.
         for cut in 0..60 {
             let torn = dir.path().join(format!("torn-{cut}"));
             copy(&original, &torn);
@@ -58,11 +59,11 @@ fn a_torn_log_keeps_what_was_synced_and_has_no_hole() {
             let mut log = open(&torn);
             let (_, entries, term) = *synced.iter().rev().find(|(size, ..)| *size <= length).unwrap();
             let found = log.try_get_log_entries(..).await.unwrap();
-            assert!(found.len() as u64 >= entries, "cut at {length}: {} of {entries} are there", found.len());
+            assert!(found.len() as u64 >= entries, "cut at {length}: only {} of {entries} entries survived", found.len());
             assert_eq!(found, (0..found.len() as u64).map(entry).collect::<Vec<_>>());
             let vote = log.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
             assert!(vote >= term, "cut at {length}: vote {vote} instead of {term}");
-            // And it goes on from there.
+            // The log must accept further appends.
             let next = found.len() as u64;
             append_durably(&mut log, vec![entry(next)]).await;
             drop(log);
@@ -73,13 +74,13 @@ fn a_torn_log_keeps_what_was_synced_and_has_no_hole() {
         }
         drop(append(&mut log, vec![entry(end)]).await);
     });
-    assert!(lost > 10 && kept > 10, "met {lost} cuts with losses, {kept} with something synced");
+    assert!(lost > 10 && kept > 10, "too little coverage: {lost} cuts lost entries, {kept} kept synced entries");
 }
 
-/// Cuts the file, or leaves it its length with garbage or zeros instead of its end: disks do either.
+/// Truncates the file, or overwrites its end with zeros or garbage. Real disks do all three.
 ///
-/// The garbage has no byte below 200: RocksDB 11.8 reads a record's type of 5 to 8 (a recycled file's) after a good record
-/// over and over, and an open never ends. A start that hangs is safe, but no test.
+/// The garbage has no byte below 200. RocksDB 11.8 loops forever when a valid record is followed by a record
+/// type of 5 to 8 (used by recycled files). A hang at startup is safe, but would block the test.
 fn tear(path: &Path, length: u64, random: &mut fastrand::Rng) {
     let mut content = fs::read(path).unwrap();
     let at = usize::try_from(length).unwrap();
