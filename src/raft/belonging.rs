@@ -1,9 +1,10 @@
-//! A node that was removed and still runs.
+//! Detects that this node was removed from the cluster while it is still running.
 //!
-//! The leader stops calling it, often before it has heard of its removal, and so it goes on as a follower whose tables stand
-//! still: it would keep callers waiting for entries that never come, and let in tokens that were revoked since. So the leader
-//! does nothing on its behalf, and tells it so when it keeps in touch. Only a leader judges, and none of an earlier term: a
-//! follower may not have heard of a new member yet.
+//! The leader often stops replicating to a removed node before the node receives the entry that removes it.
+//! The node would continue as a follower with stale tables: it would keep callers waiting for entries that
+//! never arrive, and accept tokens that were revoked since. The leader therefore rejects requests made on
+//! behalf of a non-member, and reports the removal when the node polls it. Only a leader of the current or a
+//! later term is trusted, because a follower may not know about a new member yet.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,10 +19,11 @@ use super::pb;
 use super::peers::Peers;
 use crate::store::{Node, NodeId, StoredMembership};
 
-/// How often each voter is asked how it stands, so that connections are warm and clocks heard before they are needed.
+/// How often each voter is polled for its election state. Polling also keeps connections open and clock
+/// readings fresh, so that both are ready when they are needed.
 const KEEP_IN_TOUCH: Duration = Duration::from_secs(1);
 
-/// Whether this node was told that it is no member. It may be added again.
+/// Tracks whether the leader has reported that this node is not a member. The node may be added again later.
 #[derive(Debug, Default)]
 pub(super) struct Belonging(watch::Sender<Heard>);
 
@@ -37,14 +39,14 @@ impl Belonging {
     }
 
     pub(super) async fn removed(&self) {
-        self.0.subscribe().wait_for(|heard| heard.is_removed).await.expect("the sender lives in self");
+        self.0.subscribe().wait_for(|heard| heard.is_removed).await.expect("self owns the sender");
     }
 
-    /// A leader sends entries and heartbeats to members alone.
+    /// Clears the removed flag, because a leader sends entries and heartbeats only to members.
     pub(super) fn leader_called(&self) {
         self.0.send_if_modified(|heard| {
             *heard = Heard { leader_calls: heard.leader_calls + 1, is_removed: false };
-            // Nobody waits for this.
+            // No task waits for the flag to be cleared, so skip the notification.
             false
         });
     }
@@ -53,18 +55,20 @@ impl Belonging {
         self.0.borrow().leader_calls
     }
 
-    /// The answer to a question that was asked after so many calls of a leader; one more call outdates it.
+    /// Marks this node as removed, unless a leader has contacted it since the poll started. The argument is
+    /// the contact count at the start of the poll.
     fn left_out(&self, leader_calls: u64) {
         let is_news = self.0.send_if_modified(|heard| {
             heard.leader_calls == leader_calls && !std::mem::replace(&mut heard.is_removed, true)
         });
         if is_news {
-            tracing::warn!("this node was removed from the cluster and refuses all calls; it can be stopped");
+            tracing::warn!("this node was removed from the cluster and rejects all requests; it can be stopped");
         }
     }
 }
 
-/// See [`KEEP_IN_TOUCH`].
+/// Polls the other voters once per [`POLL_INTERVAL`], to measure round trips and to detect this node's
+/// removal.
 pub(super) async fn keep_in_touch(
     core: Arc<dyn Core>,
     peers: Arc<Peers>,
@@ -80,7 +84,7 @@ pub(super) async fn keep_in_touch(
         let (metrics, leader_calls) = (core.metrics(), belonging.leader_calls());
         let others = others(&metrics.membership_config, peers.identity.id);
         let asked = others.iter().map(|(id, node)| async {
-            // Whoever does not answer is not heard, which is all that this is for.
+            // A failed poll needs no handling: it only yields no sample.
             let sent = peers.own.monotonic();
             let standing = ask_standing(&peers, *id, &node.peer_addr, KEEP_IN_TOUCH).await;
             if standing.is_ok() {
@@ -125,11 +129,11 @@ mod tests {
     #[test]
     fn an_answer_that_the_leader_overtook_is_not_believed() {
         let belonging = Belonging::default();
-        let asked = belonging.leader_calls();
-        belonging.left_out(asked);
+        let contacts = belonging.leader_calls();
+        belonging.left_out(contacts);
         assert!(belonging.is_removed());
         belonging.leader_called();
-        belonging.left_out(asked);
-        assert!(!belonging.is_removed(), "it was added again meanwhile");
+        belonging.left_out(contacts);
+        assert!(!belonging.is_removed(), "a later contact from the leader must override the stale response");
     }
 }

@@ -1,12 +1,15 @@
-//! Time by majority: the cluster's time is the latest instant that a majority of voters have reached.
+//! Computes the cluster time: the latest time that the clocks of a majority of voters have reached.
 //!
-//! Every answer between JobTrackers carries the sender's wall clock. A reading is carried forward by the monotonic
-//! clock, so it lags its sender by the answer's way and is never ahead of it. One clock that is wrong then makes nothing
-//! early, whichever node it sits on, the leader's own included; and the time never goes back.
+//! Every response between JobTrackers carries the sender's wall clock. A reading is extrapolated with the
+//! local monotonic clock, so it lags the sender by the network latency and is never ahead of it. A single
+//! wrong clock, even the leader's, therefore cannot make a job start early. The cluster time never decreases.
 //!
-//! What was given out stands for good, so a majority that jumps far ahead, as a single clock does in a cluster of one, is not
-//! believed at once: until the jump has lasted, time goes on as the monotonic clock does. Pure: readings and the present
-//! come in. Not here: who reads the wall clock (`domain::Clock`), what an entry's time does (`machine`).
+//! Because it cannot be set back, a large forward jump of the majority (or of the only clock in a single-node
+//! cluster) is not accepted immediately. Until the jump has persisted, the cluster time advances with the
+//! monotonic clock.
+//!
+//! This module is pure: readings and the local time are inputs. `domain::Clock` reads the wall clock, and
+//! `machine` interprets entry timestamps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,14 +19,15 @@ use parking_lot::Mutex;
 use crate::domain::{Millis, Timestamp};
 use crate::store::NodeId;
 
-/// A clock that nobody has heard for so long confirms nothing: its host may have been suspended since.
+/// Older readings are ignored, because the peer's host may have been suspended since.
 const READING_AGE_MAX: Duration = Duration::from_secs(60);
-/// So far the clocks of a majority may run ahead of the time that has passed.
+/// How far the majority's clocks may run ahead of the elapsed monotonic time before this counts as a jump.
 const JUMP_MAX: Duration = Duration::from_secs(10);
-/// What is further ahead is believed after so long: a clock that is wrong for seconds leaves nothing behind.
+/// How long a jump must persist before it is accepted, so that a clock that is wrong for seconds has no
+/// lasting effect.
 const BELIEVED_AFTER: Duration = Duration::from_secs(60);
 
-/// What a node's clock was seen to show.
+/// A peer's wall clock value and the monotonic time at which it was received.
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     wall: Timestamp,
@@ -37,29 +41,30 @@ impl Reading {
     }
 }
 
-/// How far a voter's clock is from the majority's.
+/// The offset of a voter's clock from the majority's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Skew {
     pub node: NodeId,
-    /// Positive when it is fast. Readings lag by the network's way, so a few milliseconds mean nothing.
+    /// Positive if the clock is ahead. Readings lag by the network latency, so a few milliseconds are not
+    /// significant.
     pub ms: i64,
 }
 
 impl Skew {
-    /// Further off than `bound`, in either direction.
+    /// Returns whether the offset exceeds `bound` in either direction.
     pub fn exceeds(&self, bound: Millis) -> bool {
         self.ms.unsigned_abs() > bound.get()
     }
 }
 
-/// The present, as the caller's own clocks show it.
+/// The current time of the local wall clock and monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Present {
     pub wall: Timestamp,
     pub monotonic: Instant,
 }
 
-/// See the module.
+/// Derives the cluster time from the clock readings of the voters.
 #[derive(Debug)]
 pub struct MajorityClock {
     me: NodeId,
@@ -68,14 +73,14 @@ pub struct MajorityClock {
 
 #[derive(Debug, Default)]
 struct State {
-    /// One set of voters, two while they change: time then needs a majority of both.
+    /// The set of voters. During joint consensus there are two sets, and the time needs a majority of each.
     configs: Vec<BTreeSet<NodeId>>,
     readings: BTreeMap<NodeId, Reading>,
-    /// The latest time given out.
+    /// The highest cluster time returned so far.
     floor: Timestamp,
-    /// What a majority had reached when it was believed last, and when that was.
+    /// The last accepted majority time, and the monotonic time at which it was accepted.
     believed: Option<(Timestamp, Instant)>,
-    /// Since when a majority is too far ahead to be believed.
+    /// When the current, not yet accepted forward jump was first seen.
     doubted: Option<Instant>,
 }
 
@@ -84,14 +89,15 @@ impl MajorityClock {
         MajorityClock { me, state: Mutex::default() }
     }
 
-    /// Whose clocks count. Readings of others are forgotten.
+    /// Sets the voters whose clocks count, and discards the readings of other nodes.
     pub fn set_voters(&self, configs: Vec<BTreeSet<NodeId>>) {
         let mut state = self.state.lock();
         state.readings.retain(|id, _| configs.iter().any(|config| config.contains(id)));
         state.configs = configs;
     }
 
-    /// An answer of `peer` said `wall` and arrived at `received`. The latest answer counts: clocks may be set back.
+    /// Records that a response from `peer` carried the time `wall` and arrived at `received`. The most recent
+    /// reading wins, even if it is lower, because clocks can be set back.
     pub fn heard(&self, peer: NodeId, wall: Timestamp, received: Instant) {
         let mut state = self.state.lock();
         let known = state.configs.is_empty() || state.configs.iter().any(|config| config.contains(&peer));
@@ -101,13 +107,13 @@ impl MajorityClock {
         }
     }
 
-    /// Time never shows less than this: what the log says already.
+    /// Raises the lower bound of the cluster time to a timestamp that is already in the log.
     pub fn raise(&self, floor: Timestamp) {
         let mut state = self.state.lock();
         state.floor = state.floor.max(floor);
     }
 
-    /// The latest instant that a majority of voters have reached; while too few are known, what was given out last.
+    /// Returns the cluster time. While too few clocks are known, it stays at its last value.
     pub fn now(&self, present: Present) -> Timestamp {
         let mut state = self.state.lock();
         if let Some(confirmed) = state.confirmed(self.me, present) {
@@ -117,12 +123,14 @@ impl MajorityClock {
         state.floor
     }
 
-    /// What a majority of the clocks shows, believed or not; none while too few are known.
+    /// Returns the time that a majority of clocks has reached, without jump protection. `None` if too few
+    /// clocks are known.
     pub fn shown(&self, present: Present) -> Option<Timestamp> {
         self.state.lock().confirmed(self.me, present)
     }
 
-    /// How far each voter's clock is off, this node's included; empty while too few are known to tell.
+    /// Returns the skew of each known voter's clock, including this node's. Empty if too few clocks are
+    /// known.
     pub fn skews(&self, present: Present) -> Vec<Skew> {
         let state = self.state.lock();
         let Some(majority) = state.confirmed(self.me, present) else { return Vec::new() };
@@ -140,16 +148,18 @@ impl State {
         self.readings.get(&node).and_then(|reading| reading.carried_to(present.monotonic))
     }
 
-    /// As much of `confirmed` as can be true after the time that has passed, or all of it once that has lasted.
+    /// Applies jump protection: returns `confirmed` if it is plausible or the jump has persisted, and
+    /// otherwise the time expected from the monotonic clock.
     fn believe(&mut self, confirmed: Timestamp, now: Instant) -> Timestamp {
         let passed =
             |(time, at): (Timestamp, Instant)| time + Millis::from(now.saturating_duration_since(at));
-        // What the log says was believed by a majority too.
+        // The floor comes from the log or from earlier results, so a majority has accepted it too.
         let expected = self.believed.map(|believed| passed(believed).max(self.floor));
         let Some(expected) = expected.filter(|expected| confirmed > *expected + Millis::from(JUMP_MAX))
         else {
             self.doubted = None;
-            // Clocks that fell far behind will be right again, which is no jump then.
+            // Keep the old baseline if the clocks fell far behind, so that their correction does not look
+            // like a jump.
             if expected.is_none_or(|expected| confirmed + Millis::from(JUMP_MAX) >= expected) {
                 self.believed = Some((confirmed, now));
             }
@@ -157,13 +167,14 @@ impl State {
         };
         let ahead = confirmed.since(expected);
         let since = *self.doubted.get_or_insert_with(|| {
-            tracing::warn!(%ahead, "the clocks of a majority jumped ahead; believed if it lasts a minute");
+            tracing::warn!(%ahead, "the clocks of a majority jumped forward; the jump is accepted if it persists for \
+             a minute");
             now
         });
         if now.saturating_duration_since(since) < BELIEVED_AFTER {
             return expected;
         }
-        tracing::warn!(%ahead, "the clocks of a majority are still ahead, and are believed now");
+        tracing::warn!(%ahead, "the forward clock jump persisted; accepting it as the cluster time");
         (self.believed, self.doubted) = (Some((confirmed, now)), None);
         confirmed
     }
@@ -177,7 +188,8 @@ impl State {
     }
 }
 
-/// The greatest of `shown` that more than half of `voters` clocks have reached; those that are not known have not.
+/// Returns the highest time that more than half of `voters` clocks have reached. Unknown clocks count as not
+/// having reached it.
 fn reached_by_majority(mut shown: Vec<Timestamp>, voters: usize) -> Option<Timestamp> {
     shown.sort_unstable_by(|a, b| b.cmp(a));
     shown.get(voters / 2).copied()
@@ -194,7 +206,7 @@ mod tests {
     use super::*;
     use crate::domain::{Clock, SystemClock};
 
-    /// Three voters; this is node 1. Times are milliseconds after an arbitrary start.
+    /// A test clock on node 1. Times are milliseconds after an arbitrary start.
     struct Story {
         clock: MajorityClock,
         start: Instant,
@@ -275,10 +287,10 @@ mod tests {
     #[test]
     fn one_unknown_clock_counts_as_behind() {
         let story = Story::new(&[1, 2, 3]);
-        assert_eq!(story.now(500, 500), 0, "one of three is no majority");
+        assert_eq!(story.now(500, 500), 0, "one of three clocks is not a majority");
         assert_eq!(story.skews(500, 500), []);
         story.heard(2, 400, 500);
-        assert_eq!(story.now(500, 500), 400, "both known ones have reached it");
+        assert_eq!(story.now(500, 500), 400, "both known clocks have reached this time");
         assert_eq!(story.now(600, 600), 500);
     }
 
@@ -300,7 +312,7 @@ mod tests {
         let story = Story::new(&[1, 2, 3]);
         story.heard(2, 0, 0);
         assert_eq!(story.now(60_000, 60_000), 60_000);
-        assert_eq!(story.now(60_001, 60_001), 60_000, "nobody confirms more");
+        assert_eq!(story.now(60_001, 60_001), 60_000, "an expired reading must not advance the time");
         assert_eq!(story.skews(60_001, 60_001), []);
     }
 
@@ -310,7 +322,7 @@ mod tests {
         story.clock.set_voters(vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([3, 4, 5])]);
         story.heard(2, 1_000, 0);
         story.heard(3, 1_000, 0);
-        assert_eq!(story.now(1_000, 0), 0, "of the new set only node 3 is known");
+        assert_eq!(story.now(1_000, 0), 0, "only node 3 of the new voters is known");
         story.heard(4, 700, 0);
         assert_eq!(story.now(1_000, 0), 700);
     }
@@ -320,12 +332,12 @@ mod tests {
         const HOURS: u64 = 8 * 3_600_000;
         let story = Story::new(&[1]);
         assert_eq!(story.now(0, 0), 0);
-        assert_eq!(story.now(1_000 + HOURS, 1_000), 1_000, "time goes on");
+        assert_eq!(story.now(1_000 + HOURS, 1_000), 1_000, "the time must follow the monotonic clock");
         assert_eq!(story.now(59_000 + HOURS, 59_000), 59_000);
-        assert_eq!(story.now(60_000, 60_000), 60_000, "and is right when the clock is");
+        assert_eq!(story.now(60_000, 60_000), 60_000, "the time must be correct after the jump is reverted");
         assert_eq!(story.now(61_000 + HOURS, 61_000), 61_000);
-        assert_eq!(story.now(120_000 + HOURS, 120_000), 120_000, "the next jump has to last by itself");
-        assert_eq!(story.now(121_000 + HOURS, 121_000), 121_000 + HOURS, "it has lasted a minute");
+        assert_eq!(story.now(120_000 + HOURS, 120_000), 120_000, "a second jump must persist for a full minute of its own");
+        assert_eq!(story.now(121_000 + HOURS, 121_000), 121_000 + HOURS, "the jump has persisted for a minute");
         assert_eq!(story.now(122_000 + HOURS, 122_000), 122_000 + HOURS);
     }
 
@@ -336,15 +348,15 @@ mod tests {
         story.heard(3, 0, 0);
         assert_eq!(story.now(0, 0), 0);
         story.heard(2, 9_500, 500);
-        assert_eq!(story.now(9_500, 500), 9_500, "NTP sets clocks like this");
-        // Only a clock that is an hour behind is left beside the own one, for longer than a jump is doubted.
+        assert_eq!(story.now(9_500, 500), 9_500, "a step of the size that NTP makes must be accepted");
+        // The only peer clock that remains is an hour behind, for longer than a jump needs to be accepted.
         let story = Story::new(&[1, 2, 3]);
         story.heard(2, 3_600_000, 0);
         assert_eq!(story.now(3_600_000, 0), 3_600_000);
         story.heard(3, 100_000, 100_000);
-        assert_eq!(story.now(3_700_000, 100_000), 3_600_000, "time stands");
+        assert_eq!(story.now(3_700_000, 100_000), 3_600_000, "the time must stall");
         story.heard(2, 3_700_000, 100_000);
-        assert_eq!(story.now(3_700_000, 100_000), 3_700_000, "and is right at once");
+        assert_eq!(story.now(3_700_000, 100_000), 3_700_000, "the time must recover immediately");
     }
 
     #[test]

@@ -1,11 +1,13 @@
-//! What is committed, told to a follower after the leader has acted on it.
+//! Briefly delays commit notifications (appends without entries), so that the leader can dispatch jobs first.
 //!
-//! Each commit is news for every follower, and openraft tells it at once: just before the leader sends out the jobs that start
-//! with that commit, and followers that apply it want the processors that those jobs need. Nobody waits for the news.
+//! openraft notifies every follower of each commit immediately, just before the leader sends out the jobs
+//! that the commit starts. Followers that apply the commit then compete with those jobs for CPU time,
+//! although no request waits for the notification.
 //!
-//! They wait by waking themselves. With `yield_now` replication stood still for 78 to 142 ms once in most runs; why, is not known.
-//! They do not wait for the next entries either: followers would then apply the last commit before they sync the next entry,
-//! and an unloaded job starts later by a twentieth.
+//! The stream delays by waking itself. With `yield_now`, replication stalled once for 78 to 142 ms in most
+//! runs, for an unknown reason. The notification is not held until the next entries either: followers would
+//! then apply the previous commit before syncing the next entry, which raises the start latency of a job on
+//! an idle cluster by 5%.
 
 use std::task::Poll;
 
@@ -13,11 +15,12 @@ use futures_util::stream::{self, Stream, StreamExt};
 
 use super::core::Append;
 
-/// How many turns of the runtime it takes until the jobs have been sent: the leader's loop, its session, the connection.
+/// The number of runtime scheduling rounds needed to send the jobs: one each for the leader's loop, the
+/// session and the connection.
 const TURNS: u32 = 3;
 
-/// `appends` as they come; one without entries lets others go first, and is left out if the next one comes meanwhile, as that
-/// says more.
+/// Passes `appends` through, but delays an append without entries for a few rounds. If another append arrives
+/// in the meantime, it supersedes the delayed one.
 pub(super) fn last(appends: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
     let mut appends = appends.fuse();
     let mut news: Option<(Append, u32)> = None;
@@ -51,7 +54,7 @@ mod tests {
     use crate::store::types::log_id;
     use crate::store::{Entry, Payload, Vote};
 
-    /// An append after `previous` with `entries` entries; all before it is committed.
+    /// Returns an append of `entries` entries after `previous`, with everything up to `previous` committed.
     fn append(previous: u64, entries: u64) -> Append {
         let entry = |index| Entry { log_id: log_id(1, index), payload: Payload::Blank };
         Append {
@@ -62,9 +65,9 @@ mod tests {
         }
     }
 
-    /// What an append tells: how far the log is committed, and how many entries follow.
+    /// Returns an append's commit index and its number of entries.
     fn told(append: Append) -> (u64, usize) {
-        (append.leader_commit.expect("something is committed").index(), append.entries.len())
+        (append.leader_commit.expect("the test append has a commit index").index(), append.entries.len())
     }
 
     #[tokio::test]
@@ -74,16 +77,16 @@ mod tests {
         sender.send(append(4, 1)).unwrap();
         assert_eq!(appends.next().now_or_never(), Some(Some((4, 1))));
         sender.send(append(5, 0)).unwrap();
-        assert_eq!(appends.next().now_or_never(), None, "others go first");
+        assert_eq!(appends.next().now_or_never(), None, "the notification must be delayed");
         assert_eq!(appends.next().await, Some((5, 0)));
         sender.send(append(6, 0)).unwrap();
         assert_eq!(appends.next().now_or_never(), None);
         sender.send(append(6, 2)).unwrap();
         assert_eq!(appends.next().await, Some((6, 2)));
-        assert_eq!(appends.next().now_or_never(), None, "the entries have said it");
+        assert_eq!(appends.next().now_or_never(), None, "the append with entries must supersede the notification");
         sender.send(append(9, 0)).unwrap();
         drop(sender);
-        assert_eq!(appends.next().await, Some((9, 0)), "the end of a session loses none");
+        assert_eq!(appends.next().await, Some((9, 0)), "the end of the stream must not drop a delayed notification");
         assert_eq!(appends.next().await, None);
     }
 }

@@ -1,38 +1,44 @@
-//! The timers and sizes of consensus, and the relations between them.
+//! Raft timeouts and sizes, and the constraints between them.
 //!
-//! Defaults suit a LAN and one box alike. What is refused here would elect without need, or never install a snapshot.
+//! The defaults suit both a LAN and a single host. Validation rejects settings that would cause needless
+//! elections or prevent snapshots from being installed.
 
 use std::sync::Arc;
 
 use crate::domain::{FieldError, Millis};
 
-/// One lost heartbeat must not elect.
+/// The minimum number of heartbeats per election timeout, so that one lost heartbeat does not trigger an
+/// election.
 const HEARTBEATS_AN_ELECTION_MIN: u64 = 3;
-/// How many entries one append carries; the log store bounds its bytes as well.
+/// The maximum number of entries in one append. The log store also limits its size in bytes.
 const APPEND_ENTRIES: u64 = 300;
-/// Purging in steps: range deletions are not free.
+/// The log is purged in batches of this many entries, because range deletions are expensive.
 const PURGE_ENTRIES: u64 = 1_024;
 
-/// See the module.
+/// The Raft settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftConfig {
-    /// How often an idle leader says that it leads.
+    /// The interval between a leader's heartbeats.
     pub heartbeat: Millis,
-    /// A follower that hears nothing for a random time between this and the next wants to lead. The greater one is the
-    /// leader's lease as well.
+    /// A follower starts an election if it receives no message from a leader for a random time between this
+    /// value and `election_timeout_max`. The maximum is also the leader's lease.
     pub election_timeout_min: Millis,
     pub election_timeout_max: Millis,
-    /// A snapshot whose sending makes no progress for so long, or whose installation takes longer, is begun anew.
+    /// A snapshot transfer restarts if it makes no progress for this long, or if the installation takes
+    /// longer.
     pub snapshot_timeout: Millis,
-    /// A snapshot after so many entries, besides those that are asked for by bytes and time.
+    /// The number of entries after which a snapshot is built, in addition to snapshots triggered by size and
+    /// time.
     pub snapshot_entries: u64,
-    /// Entries that stay in the log although a snapshot has them, so that a follower that is briefly away needs none.
+    /// The number of entries retained in the log behind a snapshot, so that a follower can catch up from a
+    /// short outage without one.
     pub keep_entries: u64,
-    /// A survivor takes over from a leader whose process is gone, without waiting for timers.
+    /// Enables fast failover: when the leader's process has exited, a follower starts an election without
+    /// waiting for the timeout.
     pub hand_over: bool,
-    /// How long the next survivor waits for the one before it.
+    /// During fast failover, how long each follower waits for the one ranked before it.
     pub hand_over_step: Millis,
-    /// A learner that is further behind is not promoted.
+    /// The maximum lag, in entries, at which a learner can be promoted.
     pub promote_lag_max: u64,
     /// How long a node with damaged files waits for a leader that can repair it.
     pub repair_timeout: Millis,
@@ -56,8 +62,10 @@ impl Default for RaftConfig {
 }
 
 impl RaftConfig {
+    /// Validates the settings.
+    ///
     /// # Errors
-    /// Each relation that does not hold, with the field that breaks it.
+    /// One error per violated constraint, naming the offending setting.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
         let shortest = self.heartbeat.get().saturating_mul(HEARTBEATS_AN_ELECTION_MIN);
         let rules = [
@@ -83,9 +91,10 @@ impl RaftConfig {
             (self.snapshot_entries > 0, "raft.snapshot_entries", "must be at least 1".to_owned()),
             (
                 !self.hand_over_step.is_zero() && self.hand_over_step < self.election_timeout_min,
-                "raft.hand_over_step",
+                "raft.fast_failover_step",
                 format!(
-                    "must be between 1ms and raft.election_timeout_min, {}; beyond that timers are faster",
+                    "must be at least 1ms and less than raft.election_timeout_min, {}; \
+                     otherwise a normal election is faster",
                     self.election_timeout_min
                 ),
             ),
@@ -109,31 +118,34 @@ impl RaftConfig {
         Millis::new(self.election_timeout_min.get().saturating_mul(3) / 5)
     }
 
-    /// The same in openraft's words; `check` is stricter than what openraft asks.
+    /// Validates the settings and converts them to openraft's configuration. `check` is stricter than
+    /// openraft's own validation.
     pub(super) fn to_openraft(&self, cluster_name: &str) -> Result<Arc<openraft::Config>, Vec<FieldError>> {
         self.check()?;
         let config = openraft::Config {
             cluster_name: cluster_name.to_owned(),
-            // Only a deadline here: the `heartbeat` module sends the heartbeats.
+            // Used only as the heartbeat deadline. The `heartbeat` module sends the heartbeats.
             heartbeat_interval: self.heartbeat_deadline().get(),
             enable_heartbeat: false,
             election_timeout_min: self.election_timeout_min.get(),
             election_timeout_max: self.election_timeout_max.get(),
-            // openraft's default of 200 ms would never install one of some size.
+            // openraft's default of 200 ms is too short to install a snapshot of any real size.
             install_snapshot_timeout: self.snapshot_timeout.get(),
             max_payload_entries: APPEND_ENTRIES,
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
-            // A follower within reach of the kept log is fed from it, never by a snapshot that would not help.
+            // A follower that can catch up from the retained log must do so, because a snapshot would not
+            // help it.
             replication_lag_threshold: self.snapshot_entries.saturating_mul(2),
             max_in_snapshot_log_to_keep: self.keep_entries,
             purge_batch_size: PURGE_ENTRIES,
             enable_pre_vote: Some(true),
-            // A node that was started from an older copy of its directory has forgotten what it had acknowledged. That cannot be
-            // undone; to leave it behind only makes it last.
+            // A node restored from an older copy of its directory has lost entries that it acknowledged. That
+            // cannot be undone, and not letting it catch up would only prolong the inconsistency.
             allow_log_reversion: Some(true),
-            // Followers get an entry while the leader still writes it.
+            // Replicate an entry while the leader is still writing it.
             broadcast_submitted_on_append: Some(true),
-            // A restarted leader's tables are behind its log; it must win an election, not resume.
+            // A restarted leader's tables are behind its log, so it must win an election instead of resuming
+            // its term.
             enable_leader_restore: Some(false),
             ..openraft::Config::default()
         };
@@ -148,13 +160,13 @@ mod tests {
     fn broken(change: impl FnOnce(&mut RaftConfig)) -> Vec<String> {
         let mut config = RaftConfig::default();
         change(&mut config);
-        let fields = config.to_openraft("test").expect_err("must be refused");
+        let fields = config.to_openraft("test").expect_err("the configuration must be rejected");
         fields.into_iter().map(|error| error.field.into_owned()).collect()
     }
 
     #[test]
     fn the_defaults_hold_together() {
-        let config = RaftConfig::default().to_openraft("test").expect("the defaults are right");
+        let config = RaftConfig::default().to_openraft("test").expect("the defaults must be valid");
         assert_eq!((config.heartbeat_interval, config.election_timeout_min), (300, 500));
         assert_eq!(config.enable_leader_restore, Some(false));
         assert_eq!(config.enable_pre_vote, Some(true));
@@ -167,6 +179,6 @@ mod tests {
         assert_eq!(broken(|c| c.election_timeout_max = Millis::new(500)), ["raft.election_timeout_max"]);
         assert_eq!(broken(|c| c.snapshot_timeout = Millis::new(200)), ["raft.snapshot_timeout"]);
         assert_eq!(broken(|c| c.snapshot_entries = 0), ["raft.snapshot_entries"]);
-        assert_eq!(broken(|c| c.hand_over_step = Millis::new(500)), ["raft.hand_over_step"]);
+        assert_eq!(broken(|c| c.hand_over_step = Millis::new(500)), ["raft.fast_failover_step"]);
     }
 }

@@ -1,7 +1,9 @@
-//! openraft's messages as the peer protocol's, and back. Total on the way out, checked on the way in.
+//! Converts between openraft's messages and the peer protocol. Outgoing conversions (`*_out`) cannot fail;
+//! incoming ones (`*_in`) validate the message.
 //!
-//! openraft's own structs are never serialised: they change between its versions, ours only grow. A proposal travels as
-//! the bytes that the log stores and is decoded here once, by whoever receives it.
+//! openraft's structs are never serialised, because they change between its versions while the peer protocol
+//! must stay backward compatible. A proposal is sent as the same bytes that the log stores, and the receiver
+//! decodes it once, here.
 
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
@@ -16,14 +18,14 @@ use crate::store::{
     Entry, LogId, Membership, Node, Payload, Proposal, SnapshotMeta, StoredMembership, Types, Vote,
 };
 
-/// A message that no JobTracker of a known version sends.
+/// An invalid peer message, which no known JobTracker version sends.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Malformed {
     #[error("{0} is missing")]
     Missing(&'static str),
-    #[error("a proposal cannot be read: {0}")]
+    #[error("cannot decode a proposal: {0}")]
     Proposal(#[from] CodecError),
-    #[error("a membership is wrong: {0}")]
+    #[error("invalid membership: {0}")]
     Membership(String),
 }
 
@@ -90,7 +92,7 @@ fn membership_in(membership: pb::Membership) -> Result<Membership, Malformed> {
         membership.nodes.into_iter().map(|(id, node)| (id, node_in(node))).collect();
     let membership =
         Membership::new(configs, nodes).map_err(|error| Malformed::Membership(error.to_string()))?;
-    // It goes into the log, and must come out of it again.
+    // The membership will be stored in the log, so it must be within the limits of the log's decoder.
     encoding::check_membership(&membership).map_err(|error| Malformed::Membership(error.to_string()))?;
     Ok(membership)
 }
@@ -149,7 +151,8 @@ pub(super) fn stream_result_in(response: pb::AppendResponse) -> Result<StreamApp
     })
 }
 
-/// A unary append answers in less detail: openraft does not say up to where, and a conflict is at `previous`.
+/// Converts the result of a unary append. openraft reports no log ids for it, so a success matches `last` and
+/// a conflict is at `previous`.
 pub(super) fn append_result_out(
     result: AppendEntriesResponse<Types>,
     previous: Option<LogId>,
@@ -173,7 +176,7 @@ pub(super) fn candidacy_out(request: &VoteRequest<Types>) -> pb::Candidacy {
 }
 
 pub(super) fn candidacy_in(candidacy: Option<pb::Candidacy>) -> Result<VoteRequest<Types>, Malformed> {
-    let candidacy = required(candidacy, "a candidacy")?;
+    let candidacy = required(candidacy, "a vote request's candidacy")?;
     let mut request = VoteRequest::new(required_vote(candidacy.vote)?, optional_in(candidacy.last_log));
     request.leadership_transfer = candidacy.leadership_transfer;
     Ok(request)
@@ -188,7 +191,7 @@ pub(super) fn verdict_out(response: &VoteResponse<Types>) -> pb::Verdict {
 }
 
 pub(super) fn verdict_in(verdict: Option<pb::Verdict>) -> Result<VoteResponse<Types>, Malformed> {
-    let verdict = required(verdict, "a verdict")?;
+    let verdict = required(verdict, "a vote response's verdict")?;
     Ok(VoteResponse::new(required_vote(verdict.vote)?, optional_in(verdict.last_log), verdict.granted))
 }
 
@@ -282,7 +285,7 @@ mod tests {
             client_addr: format!("{name}:5870"),
         };
         let nodes = BTreeMap::from([(1, node("n1")), (2, node("n2")), (9, node("learner"))]);
-        Membership::new(vec![BTreeSet::from([1]), BTreeSet::from([1, 2])], nodes).expect("a right membership")
+        Membership::new(vec![BTreeSet::from([1]), BTreeSet::from([1, 2])], nodes).expect("the membership is valid")
     }
 
     fn proposal() -> Proposal {
@@ -307,7 +310,7 @@ mod tests {
         };
         let bytes = append_out(&request).encode_to_vec();
         let read =
-            append_in(pb::AppendRequest::decode(&*bytes).expect("our own bytes")).expect("our own message");
+            append_in(pb::AppendRequest::decode(&*bytes).expect("valid bytes")).expect("a valid message");
         assert_eq!(
             (read.vote, read.prev_log_id, read.leader_commit),
             (request.vote, request.prev_log_id, None)
@@ -365,7 +368,7 @@ mod tests {
 
     #[test]
     fn what_is_missing_or_cannot_be_read_is_named() {
-        let missing = append_in(pb::AppendRequest::default()).expect_err("no vote");
+        let missing = append_in(pb::AppendRequest::default()).expect_err("the request has no vote");
         assert_eq!(missing.to_string(), "a vote is missing");
         let garbage = pb::entry::Payload::Normal(bytes::Bytes::from_static(b"\xff garbage, not an entry"));
         let entry = pb::Entry { log_id: Some(pb::LogId { term: 1, index: 1 }), payload: Some(garbage) };

@@ -1,7 +1,7 @@
-//! openraft behind one object: what the facade and the peer service ask of it, whatever storage it runs on.
+//! An object-safe wrapper around openraft, used by `RaftNode` and the peer service.
 //!
-//! `Raft<Types, StateMachine>` is generic and compiled anew wherever it is named; here it is named once. Nothing is
-//! decided here.
+//! `Raft<Types, StateMachine>` is generic and is compiled again wherever it is used, so this trait hides the
+//! type parameters. It only delegates and makes no decisions.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,17 +29,17 @@ pub(super) type Change = ChangeMembers<NodeId, Node>;
 pub(super) type Append = AppendEntriesRequest<Types>;
 pub(super) type WriteError = RaftError<Types, ClientWriteError<Types>>;
 
-/// An arriving snapshot that ends in consensus.
+/// An incoming snapshot that is installed into Raft once it is complete.
 pub(super) trait Arriving: Send {
     fn push(&mut self, chunk: SnapshotChunk) -> io::Result<()>;
-    /// Verifies it, blocking; what it returns installs it.
+    /// Verifies the snapshot, which blocks, and returns a future that installs it.
     fn finish(self: Box<Self>) -> io::Result<Install>;
 }
 
-/// Installs a verified snapshot and answers with the vote of now.
+/// A future that installs a verified snapshot and returns this node's current vote.
 pub(super) type Install = BoxFuture<'static, Result<Vote, Stopped>>;
 
-/// See the module.
+/// The openraft operations that this module needs, independent of the storage types.
 pub(super) trait Core: Send + Sync + 'static {
     fn append(&self, request: Append) -> BoxFuture<'_, Result<AppendEntriesResponse<Types>, Stopped>>;
     fn stream_append(
@@ -77,11 +77,11 @@ pub(super) trait Core: Send + Sync + 'static {
     fn metrics(&self) -> RaftMetrics<Types>;
     fn data_metrics(&self) -> RaftDataMetrics<Types>;
     fn watch_server(&self) -> WatchReceiverOf<Types, RaftServerMetrics<Types>>;
-    /// The last applied entry, as it moves.
+    /// Watches the last applied log id.
     fn watch_applied(&self) -> watch::Receiver<Option<LogId>>;
 }
 
-/// openraft and where its snapshots arrive.
+/// Implements [`RaftCore`] with an openraft instance and the store that receives its snapshots.
 pub(super) struct Engine<SM, I>
 where
     SM: RaftStateMachine<Types>,
@@ -199,12 +199,12 @@ where
     }
 
     fn shutdown(&self) -> BoxFuture<'_, ()> {
-        // Its error is about the task that ran it, which has ended either way.
+        // The error concerns only openraft's main task, which has ended either way.
         self.raft.shutdown().map(drop).boxed()
     }
 
     fn metrics(&self) -> RaftMetrics<Types> {
-        // Copied at once: openraft's loop waits while somebody looks.
+        // Clone immediately, because openraft's loop blocks while the metrics are borrowed.
         self.raft.metrics().borrow_watched().clone()
     }
 
@@ -221,7 +221,7 @@ where
     }
 }
 
-/// Calls of the protocol have no error of their own.
+/// Unwraps the fatal error, which is the only error that these protocol calls can return.
 fn only_fatal<T>(result: Result<T, RaftError<Types>>) -> Result<T, Stopped> {
     result.map_err(|error| match error {
         RaftError::Fatal(fatal) => fatal,

@@ -1,7 +1,8 @@
-//! How a JobTracker reaches another: TCP with or without TLS, or what a test or the simulation puts in its place.
+//! Opens connections to other JobTrackers: TCP with or without TLS, or a substitute in tests and the
+//! simulation.
 //!
-//! A dialer gives a stream of bytes or says why not, within its time; whether nobody listened is kept, since that is the
-//! proof of a process that is gone.
+//! A dial returns a byte stream or an error within its timeout. "Connection refused" is a distinct error,
+//! because fast failover treats it as proof that a process has exited.
 
 use std::fmt;
 use std::future::Future;
@@ -18,10 +19,10 @@ use tonic::codegen::{Service, http::Uri};
 
 use crate::tls::Dialer;
 
-/// Longer means a host that does not answer, and a peer worth trying again later.
+/// A host that takes longer counts as unresponsive, and is retried later.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A two-way stream of bytes.
+/// A bidirectional byte stream.
 pub trait Socket: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Socket for T {}
@@ -38,13 +39,13 @@ pub trait Dial: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// Why there is no connection.
+/// An error while connecting to a peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DialError {
-    /// The host answered that nobody listens there.
+    /// The host is reachable, but no process listens on the port.
     #[error("{0} refused the connection")]
     Refused(String),
-    #[error("{address} did not answer within {within:?}")]
+    #[error("connecting to {address} timed out after {within:?}")]
     Timeout { address: String, within: Duration },
     #[error("connecting to {address} failed: {reason}")]
     Failed { address: String, reason: String },
@@ -59,7 +60,7 @@ impl DialError {
     }
 }
 
-/// TCP in plain text.
+/// Plaintext TCP.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TcpDial;
 
@@ -69,7 +70,7 @@ impl Dial for TcpDial {
     }
 }
 
-/// TCP, and TLS on it as the dialer says.
+/// TCP, with TLS if the dialer is configured for it.
 #[derive(Clone, Debug)]
 pub(crate) struct TlsDial(pub(crate) Dialer);
 
@@ -93,7 +94,7 @@ impl Dial for TlsDial {
     }
 }
 
-/// A dialer and an address, as tonic wants them.
+/// Adapts a dialer and an address to tonic's connector interface.
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
     dial: Arc<dyn Dial>,

@@ -1,4 +1,4 @@
-//! How asking consensus can fail, named by what the caller can do next.
+//! The errors of Raft operations, classified by how the caller can react.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::core::WriteError;
 use crate::domain::FieldError;
 use crate::store::{Node, NodeId, Types};
 
-/// A member of the cluster and how to reach it.
+/// A cluster member's id, name and addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub id: NodeId,
@@ -25,93 +25,95 @@ impl fmt::Display for Member {
     }
 }
 
-/// Where to go instead, as a fragment.
+/// Describes the current leader, for use in a "not the leader" message.
 fn instead(leader: &Option<Member>) -> String {
-    leader.as_ref().map_or_else(|| "nobody is known to lead".to_owned(), |leader| format!("{leader} leads"))
+    leader.as_ref().map_or_else(|| "no leader is known".to_owned(), |leader| format!("the leader is {leader}"))
 }
 
-/// What became of a proposal that was not applied, as far as this node knows.
+/// The reason why a proposal returned no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// Never proposed, so surely not applied: ask the leader. Right after an election nobody may be known; also a leader
-    /// that has not heard from a majority for long refuses like this.
-    #[error("this node does not lead; {}", instead(.leader))]
+    /// The entry was not proposed, so it was definitely not applied. Retry at the leader, which may be
+    /// unknown during an election. A leader that has not reached a majority for a long time also returns this
+    /// error.
+    #[error("this node is not the leader; {}", instead(.leader))]
     NotLeader { leader: Option<Member> },
-    /// It was proposed, and leadership was lost before it was committed. It may have been applied or may be later.
+    /// The entry was proposed, but leadership was lost before it was committed. It may or may not be applied.
     #[error("leadership was lost before the proposal was committed; its outcome is unknown")]
     Unknown,
-    /// Never proposed, so surely not applied: consensus has stopped.
-    #[error("consensus has stopped")]
+    /// The entry was not proposed, because Raft has stopped.
+    #[error("Raft has stopped on this node")]
     Stopped,
 }
 
-/// Why there is no linearizable read.
+/// The reason why a linearizable read failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    #[error("this node does not lead; {}", instead(.leader))]
+    #[error("this node is not the leader; {}", instead(.leader))]
     NotLeader { leader: Option<Member> },
-    #[error("no majority confirmed that this node still leads")]
+    #[error("no majority confirmed that this node is still the leader")]
     NoQuorum,
-    #[error("the leader cannot be asked: {0}")]
+    #[error("cannot get the read index from the leader: {0}")]
     Leader(String),
     #[error("index {index} was not applied within {within:?}")]
     Behind { index: u64, within: Duration },
-    #[error("consensus has stopped")]
+    #[error("Raft has stopped on this node")]
     Stopped,
 }
 
-/// Why the membership did not change.
+/// The reason why a membership change or a leadership transfer failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
-    #[error("this node does not lead; {}", instead(.leader))]
+    #[error("this node is not the leader; {}", instead(.leader))]
     NotLeader { leader: Option<Member> },
-    /// Try again soon.
-    #[error("another change of the membership is under way")]
+    /// The caller should retry shortly.
+    #[error("another membership change is in progress; retry shortly")]
     InProgress,
     #[error("node {0} is not a member")]
     UnknownNode(NodeId),
-    #[error("learner {node} is {lag} entries behind; at most {max} to be promoted")]
+    #[error("learner {node} is {lag} entries behind, and promotion allows at most {max}; wait for it \
+     to catch up")]
     Lagging { node: NodeId, lag: u64, max: u64 },
-    #[error("node {to} did not take over within {within:?}")]
+    #[error("node {to} did not become the leader within {within:?}")]
     TransferFailed { to: NodeId, within: Duration },
-    /// It may still come about.
+    /// The change may still take effect.
     #[error("leadership was lost before the change was committed; its outcome is unknown")]
     Unknown,
-    #[error("the cluster exists already")]
+    #[error("the cluster is already initialized")]
     AlreadyInitialized,
-    #[error("refused: {0}")]
+    #[error("membership change rejected: {0}")]
     Refused(String),
-    #[error("consensus has stopped")]
+    #[error("Raft has stopped on this node")]
     Stopped,
 }
 
-/// Why consensus did not start.
+/// The reason why Raft failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    #[error("the configuration is wrong: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
+    #[error("invalid Raft configuration: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     Config(Vec<FieldError>),
-    #[error("consensus cannot start: {0}")]
+    #[error("cannot start Raft: {0}")]
     Storage(String),
 }
 
 /// Why a forwarded command was not proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotApplied {
-    /// The node that was asked does not lead, is out of reach, or cannot read the command.
+    /// The target node is not the leader, is unreachable, or cannot decode the command.
     Elsewhere,
-    /// Too much is waiting there.
+    /// The leader is overloaded.
     Busy { retry_after: Duration },
     /// The leader, or every possible majority, is short of disk space.
     DiskLow,
 }
 
-/// What became of a command that was forwarded to the leader and has no reply.
+/// The reason why a command that was forwarded to the leader returned no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForwardError {
-    /// Surely not applied, neither now nor later.
+    /// The command was definitely not applied, and never will be.
     #[error("not applied: {reason}")]
     NotApplied { cause: NotApplied, reason: String },
-    /// Nobody can tell.
+    /// The command may or may not have been applied.
     #[error("the outcome is unknown: {reason}")]
     Unknown { reason: String },
 }
@@ -121,7 +123,8 @@ fn member(forward: ForwardToLeader<Types>) -> Option<Member> {
 }
 
 impl From<ClientWriteError<Types>> for ProposeError {
-    /// openraft forwards only what it did not append; what it appended and lost it calls discarded.
+    /// openraft returns `ForwardToLeader` only for an entry that it did not append. An entry that was
+    /// appended and then lost is reported as discarded.
     fn from(error: ClientWriteError<Types>) -> ProposeError {
         match error {
             ClientWriteError::ForwardToLeader(forward) => ProposeError::NotLeader { leader: member(forward) },

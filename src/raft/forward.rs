@@ -1,7 +1,7 @@
-//! A command that reached a follower: one hop to the leader, with what is left of its deadline.
+//! Forwards a command from a follower to the leader, in a single hop and with the remainder of its deadline.
 //!
-//! The leader's JobTracker takes it like its own. What surely was not applied and what nobody can tell are kept
-//! apart all the way back to the client.
+//! The leader handles it like a local command. The distinction between "definitely not applied" and "outcome
+//! unknown" is preserved all the way back to the client.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -18,29 +18,31 @@ use crate::machine::command::{Fingerprint, RequestKey};
 use crate::machine::{Command, Reply};
 use crate::store::NodeId;
 
-/// A command that was applied.
+/// The result of a forwarded command that was applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Forwarded {
-    /// The entry that carried it.
+    /// The index of the log entry that contained the command.
     pub index: u64,
     /// The term of the leader that proposed it.
     pub term: u64,
     pub reply: Reply,
 }
 
-/// What the tables add up to at an index.
+/// The hash of all tables at a log index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Digest {
     pub index: u64,
     pub value: u64,
 }
 
-/// The JobTracker behind the peer port.
+/// The JobTracker operations that the peer service calls.
 pub trait ForwardTarget: Send + Sync + 'static {
-    /// Proposes a command as its own and waits for its reply; refuses it when it does not lead, since there is only one
-    /// hop. One at a time: of several, some might be applied and some not. Boxed, because the target is chosen when the
-    /// node is wired. `request` is how the request is known when it comes again, if the command does not carry that; `actor`
-    /// is who wants it, if the audit asks for that.
+    /// Proposes a forwarded command and waits for its reply. A node that is not the leader rejects it,
+    /// because only one hop is allowed.
+    ///
+    /// Commands are forwarded individually, because a batch could be applied partially. `request` is the
+    /// deduplication key, if the command does not carry one. `actor` identifies the caller, if the command is
+    /// audited. The future is boxed because the target is chosen at run time.
     fn forward(
         &self,
         request: RequestKey,
@@ -49,7 +51,8 @@ pub trait ForwardTarget: Send + Sync + 'static {
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Forwarded, ForwardError>>;
 
-    /// A call with this ticket will come to the client port, from there by way of the node that says so.
+    /// Registers that a relayed request with this ticket will arrive on the client port, and that its
+    /// original source address is `from`.
     fn expect(&self, ticket: u64, from: IpAddr);
 
     /// The hash of the secret in the node's `admin-token` file, if it requires tokens.
@@ -74,7 +77,7 @@ pub(super) fn request(
     let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
     let (request_id, asks) = match request {
         RequestKey::Id { id, asks } => (id.to_string(), asks.to_u64()),
-        // A client session's answers are in the log, and so are the keys of the commands that have them.
+        // A client session's replies are deduplicated through the log, and its commands carry their own keys.
         RequestKey::None | RequestKey::Session { .. } => (String::new(), 0),
     };
     let (command, actor) = (codec::encode_command(command), actor.map(codec::encode_actor));
@@ -94,19 +97,19 @@ fn read(request: pb::ForwardRequest) -> Result<(RequestKey, Option<Actor>, Comma
     Ok((key, actor.map_err(|error| error.to_string())?, command))
 }
 
-/// Serves one forwarded request.
+/// Handles one forwarded request on the leader.
 pub(super) async fn serve(target: &dyn ForwardTarget, request: pb::ForwardRequest) -> Outcome {
     let deadline = Duration::from_millis(request.deadline_ms);
     let outcome = match read(request) {
         Ok((key, actor, command)) => {
             match tokio::time::timeout(deadline, target.forward(key, actor, command, deadline)).await {
                 Ok(outcome) => outcome,
-                Err(_) => Err(ForwardError::Unknown { reason: "the deadline passed".to_owned() }),
+                Err(_) => Err(ForwardError::Unknown { reason: "the deadline was exceeded".to_owned() }),
             }
         }
         Err(error) => Err(ForwardError::NotApplied {
             cause: NotApplied::Elsewhere,
-            reason: format!("the command cannot be read: {error}"),
+            reason: format!("cannot decode the forwarded command: {error}"),
         }),
     };
     outcome_out(outcome)
@@ -147,10 +150,10 @@ fn cause_in(not: &pb::NotApplied) -> NotApplied {
 
 pub(super) fn outcome_in(outcome: Option<Outcome>) -> Result<Forwarded, ForwardError> {
     let unknown = |reason: String| ForwardError::Unknown { reason };
-    match outcome.ok_or_else(|| unknown("the leader's answer is empty".to_owned()))? {
+    match outcome.ok_or_else(|| unknown("the leader's response has no outcome".to_owned()))? {
         Outcome::Forwarded(pb::Forwarded { index, term, reply }) => {
             let reply = codec::decode_reply(reply);
-            let reply = reply.map_err(|error| unknown(format!("the reply cannot be read: {error}")))?;
+            let reply = reply.map_err(|error| unknown(format!("cannot decode the leader's reply: {error}")))?;
             Ok(Forwarded { index, term, reply })
         }
         Outcome::NotApplied(not) => {
@@ -160,7 +163,8 @@ pub(super) fn outcome_in(outcome: Option<Outcome>) -> Result<Forwarded, ForwardE
     }
 }
 
-/// What was never sent was surely not applied; all else is unknown.
+/// Classifies a call error. A request that was never sent was definitely not applied; otherwise the outcome
+/// is unknown.
 fn failed(error: CallError) -> ForwardError {
     let reason = error.to_string();
     match error {
@@ -213,7 +217,7 @@ mod tests {
         }
     }
 
-    /// A node that must not be asked.
+    /// A target that must never receive a command.
     struct Nobody;
 
     impl ForwardTarget for Nobody {
@@ -224,7 +228,7 @@ mod tests {
             _: Command,
             _: Duration,
         ) -> BoxFuture<'static, Result<Forwarded, ForwardError>> {
-            unreachable!("garbage is no command")
+            unreachable!("an undecodable command must not be forwarded")
         }
 
         fn expect(&self, _: u64, _: IpAddr) {}
@@ -251,6 +255,6 @@ mod tests {
         let outcome =
             serve(&Nobody, pb::ForwardRequest { command, deadline_ms: 1000, ..Default::default() }).await;
         let Outcome::NotApplied(not) = outcome else { panic!("{outcome:?}") };
-        assert!(not.reason.starts_with("the command cannot be read"), "{}", not.reason);
+        assert!(not.reason.starts_with("cannot decode the forwarded command"), "{}", not.reason);
     }
 }

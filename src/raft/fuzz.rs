@@ -1,4 +1,5 @@
-//! The peer protocol's messages, from any bytes: refused, or as consensus may trust them, and the log can keep them.
+//! Fuzz target for the peer protocol. Arbitrary bytes must either be rejected, or decode to a valid message
+//! that round-trips and can be stored in the log.
 
 use bytes::Bytes;
 use prost::Message;
@@ -7,7 +8,8 @@ use super::{convert, forward, pb, snapshot};
 use crate::machine::codec;
 use crate::store::encoding;
 
-/// Which message, then its bytes.
+/// Fuzzes the peer messages. The first byte selects the message type, and the remaining bytes are its
+/// encoding.
 pub(crate) fn peer(data: &[u8]) {
     let Some((which, rest)) = data.split_first() else { return };
     match which % 9 {
@@ -43,14 +45,14 @@ pub(crate) fn peer(data: &[u8]) {
     }
 }
 
-/// What was let in goes out in a form that is let in and goes out as the same.
+/// Checks that an accepted message converts to a form that is accepted again and converts to itself.
 fn again<M: Message + Default + Clone + PartialEq + std::fmt::Debug>(
     data: &[u8],
     journey: impl Fn(M) -> Option<M>,
 ) {
     let Ok(message) = M::decode(data) else { return };
     if let Some(out) = journey(message) {
-        assert_eq!(journey(out.clone()).as_ref(), Some(&out), "there and back");
+        assert_eq!(journey(out.clone()).as_ref(), Some(&out), "the message must round-trip");
     }
 }
 
@@ -59,11 +61,11 @@ fn append(data: &[u8]) {
     let Ok(append) = convert::append_in(message) else { return };
     for entry in &append.entries {
         let stored = encoding::encode_entry(entry);
-        assert_eq!(encoding::decode_entry(stored).as_ref(), Ok(entry), "what is let in can be stored");
+        assert_eq!(encoding::decode_entry(stored).as_ref(), Ok(entry), "an accepted entry must be storable");
     }
     let out = convert::append_out(&append);
-    let again = convert::append_in(out.clone()).expect("what is sent is let in");
-    assert_eq!(convert::append_out(&again), out, "there and back");
+    let again = convert::append_in(out.clone()).expect("an outgoing append must be accepted");
+    assert_eq!(convert::append_out(&again), out, "the append must round-trip");
 }
 
 fn snapshot_part(data: &[u8]) {
@@ -73,13 +75,13 @@ fn snapshot_part(data: &[u8]) {
         Some(Part::Header(header)) => {
             let Ok((vote, meta)) = convert::header_in(header) else { return };
             let stored = encoding::encode_snapshot_meta(&meta);
-            assert_eq!(encoding::decode_snapshot_meta(stored).as_ref(), Ok(&meta), "it can be stored");
+            assert_eq!(encoding::decode_snapshot_meta(stored).as_ref(), Ok(&meta), "accepted snapshot metadata must be storable");
             let again = convert::header_in(convert::header_out(&vote, &meta));
-            assert_eq!(again, Ok((vote, meta)), "there and back");
+            assert_eq!(again, Ok((vote, meta)), "the header must round-trip");
         }
         Some(part) => {
-            let chunk = snapshot::chunk_in(part.clone()).expect("only a header is no chunk");
-            assert_eq!(snapshot::part_out(chunk), part, "there and back");
+            let chunk = snapshot::chunk_in(part.clone()).expect("every part except the header is a chunk");
+            assert_eq!(snapshot::part_out(chunk), part, "the chunk must round-trip");
         }
         None => {}
     }

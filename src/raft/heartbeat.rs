@@ -1,7 +1,8 @@
 //! Sends the leader's heartbeats.
 //!
-//! openraft uses its heartbeat interval as the deadline of each heartbeat too, which rules out peers further away than one
-//! interval. So openraft's interval is set to the deadline, its own timer is off, and this task keeps the configured pace.
+//! openraft also uses its heartbeat interval as the deadline of each heartbeat, which excludes peers whose
+//! round trip exceeds one interval. openraft's interval is therefore set to the desired deadline, its
+//! heartbeat timer is disabled, and this task sends heartbeats at the configured interval.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,9 @@
-//! Who this node is, whose cluster it belongs to, and the check that a call reached the right node.
+//! This node's identity and cluster id, and the check that a peer request reached the intended node.
 //!
-//! Each call between JobTrackers names the cluster, the caller and whom it means. A node answers only what is meant for
-//! it: after an address moved or a data directory was wiped, votes and entries for another id must not be taken. A node
-//! without a cluster joins that of the first leader or candidate that calls it by its id, and remembers it.
+//! Every request between JobTrackers names the cluster, the sender and the recipient. A node rejects requests
+//! for other recipients: after an address was reassigned or a data directory was wiped, it must not accept
+//! votes or entries meant for another node id. A node without a cluster joins the cluster of the first leader
+//! or candidate that addresses it by its id, and persists that choice.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use tonic::{Code, Status};
 
 use crate::store::{Node, NodeId};
 
-/// A cluster's id travels as metadata.
+/// The maximum length of a cluster id, which is sent as gRPC metadata.
 const CLUSTER_CHARS_MAX: usize = 64;
 
 const CLUSTER: &str = "raftsman-cluster";
@@ -22,7 +23,7 @@ const TO: &str = "raftsman-to";
 /// Stores the cluster's id durably before it is used; called at most once.
 pub type RememberCluster = Box<dyn Fn(&str) -> std::io::Result<()> + Send + Sync>;
 
-/// This node, as the others see it.
+/// This node's id, addresses and cluster id, as its peers see them.
 pub struct PeerIdentity {
     pub id: NodeId,
     pub node: Node,
@@ -30,26 +31,29 @@ pub struct PeerIdentity {
     remember: RememberCluster,
 }
 
-/// Why a call is not for this node. The text tells an operator what to do.
+/// The reason why a peer request failed the identity check. The messages are written for operators.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stranger {
     #[error(
-        "this is node {is} and not {meant}; was its data directory wiped, or its address given to another?"
+        "this is node {is}, not node {meant}; check whether its data directory was wiped or \
+         its address was reassigned"
     )]
     OtherNode { is: NodeId, meant: NodeId },
     #[error(
-        "this node belongs to cluster {is} and not to {theirs}; to move it, give it an empty data directory"
+        "this node belongs to cluster {is}, not to {theirs}; to move it, give it an empty data \
+         directory"
     )]
     OtherCluster { is: String, theirs: String },
-    #[error("{0:?} is no cluster id: 1 to {CLUSTER_CHARS_MAX} letters, digits and hyphens")]
+    #[error("invalid cluster id {0:?}: expected 1 to {CLUSTER_CHARS_MAX} letters, digits or hyphens")]
     NoCluster(String),
-    #[error("this node advertises {is} and was called at {used}; one of the two is configured wrongly")]
+    #[error("this node advertises {is}, but was contacted at {used}; correct one of the two addresses \
+     in the configuration")]
     OtherAddress { is: String, used: String },
-    #[error("node {0} called itself; two nodes share a data directory or an id")]
+    #[error("node {0} received a request from its own id; two nodes share a data directory or an id")]
     Myself(NodeId),
-    #[error("metadata {0} is missing or wrong")]
+    #[error("request metadata {0} is missing or invalid")]
     Unmarked(&'static str),
-    #[error("the cluster's id could not be stored: {0}")]
+    #[error("failed to store the cluster id: {0}")]
     Forgetful(String),
 }
 
@@ -59,7 +63,7 @@ impl From<Stranger> for Status {
     }
 }
 
-/// Who calls and whom it means, from a call's metadata.
+/// The cluster, the sender and the recipient of a request, as carried in its gRPC metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Envelope {
     /// Empty for a node without a cluster.
@@ -75,7 +79,7 @@ impl std::fmt::Debug for PeerIdentity {
 }
 
 impl PeerIdentity {
-    /// `cluster` is what was remembered, if any.
+    /// Creates the identity. `cluster` is the stored cluster id, if there is one.
     pub fn new(
         id: NodeId,
         node: Node,
@@ -89,10 +93,10 @@ impl PeerIdentity {
         self.cluster.lock().clone()
     }
 
-    /// Joins a cluster, for good.
+    /// Joins a cluster permanently.
     ///
     /// # Errors
-    /// If this node belongs to another, or the id could not be stored.
+    /// If this node belongs to another cluster, or the id is invalid or cannot be stored.
     pub fn join(&self, cluster: &str) -> Result<(), Stranger> {
         let mut mine = self.cluster.lock();
         match mine.as_deref() {
@@ -107,7 +111,7 @@ impl PeerIdentity {
         }
     }
 
-    /// Checks a call that consensus makes; it may bring this node into its first cluster.
+    /// Checks the envelope of a Raft request. A node without a cluster joins the sender's cluster.
     pub(super) fn admit(&self, metadata: &MetadataMap) -> Result<Envelope, Stranger> {
         let envelope = Envelope::read(metadata)?;
         if envelope.from == self.id {
@@ -122,7 +126,7 @@ impl PeerIdentity {
         Ok(envelope)
     }
 
-    /// Checks a handshake, which may come from a node without a cluster and changes nothing.
+    /// Checks a handshake, which may come from a node without a cluster. It has no side effects.
     pub(super) fn greet(&self, cluster: &str, expected: NodeId, address: &str) -> Result<(), Stranger> {
         if expected != 0 && expected != self.id {
             return Err(Stranger::OtherNode { is: self.id, meant: expected });
@@ -143,7 +147,7 @@ impl PeerIdentity {
 
 impl Envelope {
     pub(super) fn write(&self, metadata: &mut MetadataMap) {
-        let cluster = self.cluster.parse().expect("checked when it was joined");
+        let cluster = self.cluster.parse().expect("the cluster id was validated when the node joined");
         metadata.insert(CLUSTER, cluster);
         metadata.insert(FROM, number(self.from));
         metadata.insert(TO, number(self.to));
@@ -189,9 +193,9 @@ mod tests {
 
     #[test]
     fn a_call_for_another_node_is_refused() {
-        let refused = node(Some("river")).admit(&call("river", 2, 9)).expect_err("meant for node 9");
+        let refused = node(Some("river")).admit(&call("river", 2, 9)).expect_err("the request is for node 9");
         assert_eq!(refused, Stranger::OtherNode { is: 1, meant: 9 });
-        assert!(refused.to_string().contains("wiped"), "it says what may have happened: {refused}");
+        assert!(refused.to_string().contains("wiped"), "the message must name the likely cause: {refused}");
     }
 
     #[test]
@@ -203,7 +207,7 @@ mod tests {
     #[test]
     fn a_node_without_a_cluster_joins_the_first_that_calls_it_and_stays() {
         let node = node(None);
-        assert!(node.admit(&call("", 2, 1)).is_ok(), "a node before its cluster exists");
+        assert!(node.admit(&call("", 2, 1)).is_ok(), "a sender without a cluster must be accepted");
         assert_eq!(node.cluster(), None);
         assert!(node.admit(&call("river", 2, 1)).is_ok());
         assert_eq!(node.cluster().as_deref(), Some("river"));

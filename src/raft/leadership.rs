@@ -1,7 +1,9 @@
-//! Who leads, as a watch; and that this node leads only once the first entry of its term is applied.
+//! Publishes the current leader through a watch channel.
 //!
-//! Until then its tables may lack what earlier leaders committed, so nothing may be decided from them. A leader that is
-//! cut off goes on showing itself here until it hears of another: quorum silence tells, never this watch alone.
+//! This node counts as the leader only once the first entry of its term is applied. Until then its tables may
+//! lack entries that earlier leaders committed, so no decision may be based on them. A partitioned leader
+//! still appears as the leader here until it learns of a newer one. Use `RaftNode::time_since_quorum_ack` to
+//! detect that case.
 
 use std::time::Instant;
 
@@ -16,7 +18,7 @@ use super::core::Core;
 use super::peers::Peers;
 use crate::store::{LogId, Node, NodeId, Types};
 
-/// Who leads a term.
+/// The leader of a term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
     pub id: NodeId,
@@ -24,15 +26,15 @@ pub struct Leader {
     pub term: u64,
 }
 
-/// What this node knows of leadership.
+/// This node's view of the current leadership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leadership {
     pub leader: Option<Leader>,
-    /// This node leads, and the first entry of its term is applied.
+    /// Whether this node is the leader and has applied the first entry of its term.
     pub am_leader: bool,
     /// The highest term seen.
     pub term: u64,
-    /// By the monotonic clock: since when all this holds.
+    /// The monotonic time at which the other fields last changed.
     pub since: Instant,
 }
 
@@ -46,11 +48,12 @@ impl Leadership {
     }
 }
 
-/// What openraft's metrics amount to. Pure.
+/// Derives the leadership from openraft's metrics. Pure.
 fn observe(metrics: &RaftServerMetrics<Types>, applied: Option<&LogId>, since: Instant) -> Leadership {
     let term = metrics.vote.leader_id.term;
     let leading = metrics.state == ServerState::Leader;
-    // A leader that restarted is remembered by its own vote, and does not lead.
+    // After a restart, a former leader's stored vote still names it as the leader, although it no longer
+    // leads.
     let leader = metrics.current_leader.filter(|id| *id != metrics.id || leading);
     let node = |id| metrics.membership_config.membership().get_node(&id).cloned().unwrap_or_default();
     let first_entry_applied = applied.is_some_and(|applied| applied.leader_id.term == term);
@@ -62,7 +65,8 @@ fn observe(metrics: &RaftServerMetrics<Types>, applied: Option<&LogId>, since: I
     }
 }
 
-/// Keeps the watch true until consensus stops, and tells the connections and clocks who belongs.
+/// Updates the watch channel until Raft stops, and passes membership changes to the peer connections and the
+/// cluster clock.
 pub(super) async fn follow(
     core: std::sync::Arc<dyn Core>,
     peers: std::sync::Arc<Peers>,
@@ -123,7 +127,7 @@ mod tests {
     fn metrics(state: ServerState, leader: Option<NodeId>, vote: Vote) -> RaftServerMetrics<Types> {
         let nodes =
             BTreeMap::from([(1, Node::default()), (2, Node { name: "n2".into(), ..Node::default() })]);
-        let membership = Membership::new(vec![BTreeSet::from([1, 2])], nodes).expect("right");
+        let membership = Membership::new(vec![BTreeSet::from([1, 2])], nodes).expect("the membership is valid");
         let stored = Arc::new(StoredMembership::new(None, membership));
         RaftServerMetrics {
             id: 1,

@@ -1,4 +1,5 @@
-//! Who belongs to the cluster and who leads it, when a person or a shutdown says so.
+//! Cluster initialization, membership changes and leadership transfer, as requested by an operator or a
+//! shutdown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,23 +23,24 @@ use crate::domain::Millis;
 use crate::machine::level;
 use crate::store::{Node, NodeId};
 
-/// What another node said of itself.
+/// The information that a node returns about itself in a handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Greeting {
     pub member: Member,
     pub cluster: Option<String>,
-    /// It has a log already, so it is or was a member of a cluster.
+    /// Whether the node already has a log, which means that it is or was a cluster member.
     pub initialized: bool,
     pub version: String,
-    /// The highest feature level that its binary knows.
+    /// The highest feature level that the node's binary supports.
     pub feature_level_max: u32,
 }
 
 impl RaftNode {
-    /// Asks who is at an address and whether it belongs to this cluster. `expected` refuses another node there.
+    /// Performs a handshake with the node at `address`, which checks that it does not belong to another
+    /// cluster. If `expected` is set, the node must have that id.
     ///
     /// # Errors
-    /// If nobody answers, or the node there refuses, with its reason.
+    /// If the node does not respond, or rejects the handshake.
     pub async fn greet(
         &self,
         address: &str,
@@ -48,17 +50,19 @@ impl RaftNode {
         greet(&self.shared.peers, address, expected, within).await
     }
 
-    /// Makes a new cluster of these voters, this node among them. Call it on one node only, and only once; after a crash
-    /// in between, when the node has the cluster's id and no log yet, it may be called again with the same id.
+    /// Creates a new cluster with these voters, which must include this node. Call it once, on one node. If
+    /// the node crashes after storing the cluster id but before writing the log, the call may be repeated
+    /// with the same id.
     ///
     /// # Errors
-    /// If this node has a log or another cluster already, or is not among them.
+    /// If this node already has a log or another cluster id, or is not in `members`.
     pub async fn initialize(&self, cluster: &str, members: Vec<Member>) -> Result<(), MembershipError> {
         if self.identity().cluster().is_some_and(|known| known != cluster) || self.awaits_repair().is_some() {
             return Err(MembershipError::AlreadyInitialized);
         }
         if !members.iter().any(|member| member.id == self.id()) {
-            // Before the id is stored: a node that has one cannot be made part of another cluster.
+            // Check this before storing the cluster id, because a node with an id can never join another
+            // cluster.
             return Err(MembershipError::Refused(format!("node {} is not among the members", self.id())));
         }
         self.identity().join(cluster).map_err(|stranger| match stranger {
@@ -70,19 +74,19 @@ impl RaftNode {
         self.shared.core.initialize(members).await.map_err(MembershipError::from)
     }
 
-    /// Adds a node that receives the log and does not vote; returns when the change is committed, not when it has caught
-    /// up.
+    /// Adds a learner, which receives the log but does not vote. Returns when the change is committed,
+    /// without waiting for the learner to catch up.
     ///
     /// # Errors
-    /// If this node does not lead, or another change is under way.
+    /// If this node is not the leader, or another change is in progress.
     pub async fn add_learner(&self, member: Member) -> Result<(), MembershipError> {
         self.shared.core.add_learner(member.id, member.node).await.map_err(MembershipError::from)
     }
 
-    /// Makes a learner that has caught up a voter.
+    /// Promotes a learner that has caught up to a voter.
     ///
     /// # Errors
-    /// If it lags, is no member, or as for [`RaftNode::add_learner`].
+    /// If the node lags or is not a member, or as for [`RaftNode::add_learner`].
     pub async fn promote(&self, node: NodeId) -> Result<(), MembershipError> {
         self.check_caught_up(node)?;
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([node]));
@@ -103,10 +107,10 @@ impl RaftNode {
         if lag > max { Err(MembershipError::Lagging { node, lag, max }) } else { Ok(()) }
     }
 
-    /// Takes a node out, voter or learner. A leader that is to go should hand over first.
+    /// Removes a voter or a learner. To remove the leader, transfer leadership first.
     ///
     /// # Errors
-    /// If it is no member, the last voter, or as for [`RaftNode::add_learner`].
+    /// If the node is not a member or is the last voter, or as for [`RaftNode::add_learner`].
     pub async fn remove(&self, node: NodeId) -> Result<(), MembershipError> {
         let metrics = self.leading_metrics()?;
         let among = |members: &[Member]| members.iter().any(|member| member.id == node);
@@ -119,16 +123,18 @@ impl RaftNode {
         self.shared.core.change_membership(change).await.map_err(MembershipError::from)
     }
 
-    /// Hands leadership to another voter and returns when it leads; to hand it to itself changes nothing.
+    /// Transfers leadership to another voter, and returns once that voter leads. A transfer to this node is a
+    /// no-op.
     ///
     /// # Errors
-    /// If this node does not lead, the other is no voter, or it does not lead within the election timeout.
+    /// If this node is not the leader, or the target is not a voter or is not elected within the election
+    /// timeout.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MembershipError> {
         let metrics = self.leading_metrics()?;
         if !metrics.voters.iter().any(|voter| voter.id == to) {
             return Err(MembershipError::UnknownNode(to));
         }
-        // openraft would refuse all writes and wait for itself to be elected.
+        // openraft would reject all writes while waiting for this node to be elected again.
         if to == self.id() {
             return Ok(());
         }
@@ -136,7 +142,7 @@ impl RaftNode {
         self.until_it_leads(to).await
     }
 
-    /// Only a leader judges who is a member: what a follower has seen may be old.
+    /// Returns the metrics if this node is the leader. A follower's view of the membership may be stale.
     fn leading_metrics(&self) -> Result<NodeMetrics, MembershipError> {
         let metrics = self.metrics();
         if metrics.role == Role::Leader {
@@ -158,7 +164,8 @@ impl RaftNode {
         }
     }
 
-    /// The other voter that is furthest and answers, if this node leads.
+    /// Returns the responsive voter with the most replicated entries, other than this node. `None` unless
+    /// this node is the leader.
     pub fn best_successor(&self) -> Option<NodeId> {
         successors(&self.metrics(), self.shared.config.election_timeout_min).first().copied()
     }
@@ -186,7 +193,8 @@ impl RaftNode {
                 .is_ok_and(|standing| !standing.declines_leadership)
     }
 
-    /// Before a shutdown: to the best successor. Without one the others will find out.
+    /// Transfers leadership to the best successor before a shutdown. Without a successor, the other nodes
+    /// elect a leader after this one exits.
     pub async fn give_up_leadership(&self) {
         self.shared.is_stopping.store(true, Ordering::Relaxed);
         if self.metrics().role != Role::Leader {
@@ -194,12 +202,12 @@ impl RaftNode {
         }
         let Some(to) = self.live_successor().await else { return };
         if let Err(error) = self.transfer_leader(to).await {
-            tracing::warn!(%error, "stopping without having handed leadership over");
+            tracing::warn!(%error, "leadership transfer failed; stopping anyway");
         }
     }
 }
 
-/// See [`RaftNode::greet`]. It uses a new connection, and `within` starts after the DNS lookup.
+/// See [`RaftNode::handshake`]. It uses a new connection, and the timeout starts after the DNS lookup.
 pub(super) async fn greet(
     peers: &Peers,
     address: &str,
@@ -227,11 +235,15 @@ pub(super) async fn greet(
     })
 }
 
-/// How long a change of voters may be half done before its end is taken care of.
+/// How often the leader checks for an unfinished joint consensus. It completes one that it sees in two
+/// consecutive checks.
 const HALF_DONE_FOR: Duration = Duration::from_secs(1);
 
-/// A change of voters takes two entries, and whoever asked for it may be gone after the first, or the leader. Until the second
-/// both the old and the new voters must agree, and the loss of one node may be that of a majority. So whoever leads ends it.
+/// Completes abandoned voter changes while this node is the leader.
+///
+/// A voter change takes two entries (joint consensus), and the requester or the leader may fail after the
+/// first. Until the second entry, both the old and the new voters must agree, so the loss of one node may
+/// cost the majority.
 pub(super) async fn end_changes(core: Arc<dyn Core>, stop: CancellationToken) {
     let mut beat = tokio::time::interval(HALF_DONE_FOR);
     let mut seen = None;
@@ -245,22 +257,22 @@ pub(super) async fn end_changes(core: Arc<dyn Core>, stop: CancellationToken) {
         let leads = metrics.state == ServerState::Leader;
         let half_done = stored.log_id().filter(|_| leads && is_joint(stored.membership()));
         if half_done.is_some() && half_done == seen {
-            // To change nothing is its second step.
+            // An empty change makes openraft write the second entry.
             let ending = core.change_membership(ChangeMembers::AddVoterIds(BTreeSet::new()));
             let ended = tokio::select! {
                 ended = ending => ended,
                 () = stop.cancelled() => return,
             };
             match ended {
-                Ok(()) => tracing::info!("ended a change of voters that was left half done"),
-                Err(error) => tracing::info!(%error, "a change of voters is still half done"),
+                Ok(()) => tracing::info!("completed an unfinished membership change"),
+                Err(error) => tracing::info!(%error, "failed to complete an unfinished membership change"),
             }
         }
         seen = half_done;
     }
 }
 
-/// The other voters that responded recently: the longest log first, and among equals the lowest id. Pure.
+/// Returns the other voters that responded recently, ordered by longest log and then by lowest id. Pure.
 fn successors(metrics: &NodeMetrics, silent_after: Millis) -> Vec<NodeId> {
     let answers =
         |id: &NodeId| metrics.silence.get(id).is_some_and(|silence| *silence < Duration::from(silent_after));

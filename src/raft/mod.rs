@@ -1,12 +1,18 @@
-//! Consensus: one replicated log, who leads it, who belongs to it, and what time it is.
+//! Raft consensus: the replicated log, leadership, membership and the cluster time.
 //!
-//! `RaftNode` is what the rest of the JobTracker uses; `server::serve` is the peer port. openraft does Raft itself, and
-//! its types stay in here and in `store`. Ours is what it leaves open: the connections (`network`, `peers`, `dial`), when
-//! followers hear of a commit (`commit_news`), the check of who calls whom (`identity`), the hand-over by a survivor
-//! (`hand_over`), members that moved (`moved`) or were removed (`belonging`), shared read confirmations (`read_index`),
-//! leadership that means something (`leadership`), time by majority (`clock`), nodes with damaged files (`repair`).
+//! The rest of the JobTracker uses `RaftNode`, and `server::serve` runs the peer port. openraft implements
+//! Raft itself, and its types stay within this module and `store`. This module adds:
 //!
-//! Not here: what entries mean (`machine`), when they are proposed (`jobtracker`), how they are stored (`store`).
+//! - peer connections (`network`, `peers`, `dial`) and identity checks (`identity`)
+//! - delayed commit notifications (`commit_notification`)
+//! - fast failover after the leader's process exits (`fast_failover`)
+//! - handling of members that changed their address (`address_change`) or were removed (`removal`)
+//! - batched read index requests (`read_index`)
+//! - a leadership watch that waits for the first entry of a term (`leadership`)
+//! - the cluster time, derived from a majority of clocks (`clock`)
+//! - the repair of nodes with damaged files (`repair`)
+//!
+//! `machine` interprets entries, `jobtracker` proposes them, and `store` persists them.
 
 mod belonging;
 mod clock;

@@ -1,12 +1,14 @@
-//! A member that runs at another address than the cluster knows: it was started again with another port or on another host.
+//! Updates the membership when a member restarts on a different host or port.
 //!
-//! The others cannot reach it, and it can reach them. So it tells them, each second until the membership has it right. Who
-//! hears it looks whether that node answers there, calls it there from then on, and passes the news on to the leader, which
-//! writes them down. Its id proves who it is: it lives in the data directory, and every call names whom it means. Nodes of
-//! versions that do not know of this ignore it.
+//! The other nodes cannot reach such a member, but it can reach them. It announces its address in a handshake
+//! every second until the membership is correct. A recipient verifies that the member responds there, uses
+//! that address from then on, and relays the announcement to the leader, which commits it. The node id
+//! identifies the member, because it is stored in the data directory and every request names its recipient.
+//! Older releases ignore the announcement.
 //!
-//! A copy of a data directory has the same id. So a member that still responds at its recorded address keeps its place, and a
-//! node that finds its own id there stops: two nodes with one id could vote twice in a term.
+//! A copy of a data directory has the same id. A member that still responds at its recorded address therefore
+//! keeps that address, and a node that finds its own id there stops: two nodes with one id could vote twice
+//! in a term.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -25,24 +27,25 @@ use super::pb;
 use super::peers::{Lane, Peers};
 use crate::store::{Membership, Node, NodeId};
 
-/// How often it looks whether it is known by its address, and says so if not.
+/// How often this node compares its address with the membership, and announces it if they differ.
 const TELL_EVERY: Duration = Duration::from_secs(1);
-/// How long another node may take to answer.
+/// The timeout of each handshake.
 const WITHIN: Duration = Duration::from_secs(1);
 
-/// Whether the membership has another address or name of this member.
+/// Returns whether the membership records a different address or name for this member.
 fn is_news(membership: &Membership, member: &Member) -> bool {
     membership.get_node(&member.id).is_some_and(|known| *known != member.node)
 }
 
-/// The recorded address of `claimant`, if another process with the same id responds there.
+/// Returns the recorded address of `claimant`, if another process with the same id responds there.
 async fn original_of(peers: &Peers, membership: &Membership, claimant: &Member) -> Option<String> {
     let address = &membership.get_node(&claimant.id)?.peer_addr;
     let found = greet(peers, address, Some(claimant.id), WITHIN).await.ok()?;
     (found.member != *claimant).then(|| address.clone())
 }
 
-/// Keeps what the cluster knows of this node true. If this node is a copy, it sets `fault` and ends consensus.
+/// Announces this node's address while the membership has a different one. If this node is a copy of a
+/// running member, it sets `fault` and stops Raft.
 pub(super) async fn tell(
     core: Arc<dyn Core>,
     peers: Arc<Peers>,
@@ -86,7 +89,7 @@ pub(super) async fn tell(
     }
 }
 
-/// Tells `to` where `member` is.
+/// Sends the address of `member` to node `to`.
 async fn pass_on(peers: &Peers, to: NodeId, node: &Node, member: &Member) {
     let request = pb::HandshakeRequest {
         cluster_id: peers.identity.cluster().unwrap_or_default(),
@@ -96,11 +99,12 @@ async fn pass_on(peers: &Peers, to: NodeId, node: &Node, member: &Member) {
         expected_address: String::new(),
     };
     let mut client = peers.client(to, &node.peer_addr, Lane::Forward);
-    // Who does not hear it now hears it in a second.
+    // A failed announcement is repeated in a second.
     let _ = peers.call(to, WITHIN, client.handshake(peers.request(to, request))).await;
 }
 
-/// A handshake said where `member` is; `first_hand` if it came from there.
+/// Handles a handshake that carries the address of `member`. `is_direct` is true if the member sent it
+/// itself, and false if it was relayed.
 pub(super) async fn hear(node: &RaftNode, member: Member, first_hand: bool) {
     let (core, peers) = (&node.shared.core, &node.shared.peers);
     let metrics = core.metrics();
@@ -120,7 +124,7 @@ pub(super) async fn hear(node: &RaftNode, member: Member, first_hand: bool) {
     let address = &member.node.peer_addr;
     if peers.address(member.id, "") != *address {
         if let Err(error) = node.greet(address, Some(member.id), WITHIN).await {
-            tracing::warn!(%member, at = address, %error, "a member says that it is there, and does not answer there");
+            tracing::warn!(%member, at = address, %error, "member is unreachable at its newly advertised address");
             return;
         }
         peers.moved(member.id, address);
@@ -135,11 +139,11 @@ pub(super) async fn hear(node: &RaftNode, member: Member, first_hand: bool) {
     }
 }
 
-/// What fails is tried again with the next news.
+/// Commits the member's new address. A failure is retried with the next announcement.
 async fn write_down(core: &dyn Core, member: &Member) {
     let nodes = BTreeMap::from([(member.id, member.node.clone())]);
     match core.change_membership(ChangeMembers::SetNodes(nodes)).await {
-        Ok(()) => tracing::info!(%member, at = member.node.peer_addr, "a member has another address now"),
-        Err(error) => tracing::info!(%error, %member, "its new address is not written down yet"),
+        Ok(()) => tracing::info!(%member, at = member.node.peer_addr, "updated a member's address in the membership"),
+        Err(error) => tracing::info!(%error, %member, "failed to update a member's address; will retry"),
     }
 }

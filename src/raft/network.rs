@@ -1,9 +1,10 @@
-//! openraft's network over the peer protocol.
+//! Implements openraft's network traits over the peer protocol.
 //!
-//! Each failure is told apart as openraft wants it: nobody there (it backs off), no answer in time, anything else (it
-//! tries again at once). Every deadline is kept here by the runtime; openraft's own is only the last resort. Appends
-//! are one stream with many in flight, heartbeats are single calls on a connection of their own. Pre-votes and transfers
-//! are real calls: openraft's defaults grant the one and refuse the other.
+//! Failures are classified as openraft expects: unreachable (it backs off), timeout, or any other error (it
+//! retries immediately). This module enforces every deadline itself; openraft's own timeout is only a
+//! fallback. Appends are pipelined on one stream, and heartbeats are unary calls on a separate connection.
+//! Pre-vote and leadership transfer are implemented as real calls, because openraft's defaults always grant a
+//! pre-vote and reject a transfer.
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -35,15 +36,15 @@ use super::peers::{CallError, Lane, PeerClient, Peers};
 use super::snapshot::{SnapshotParcel, part_out};
 use crate::store::{Node, NodeId, Types, Vote, blocking};
 
-/// How long a peer that cannot be reached is left alone.
+/// The minimum and maximum backoff for an unreachable peer.
 const RETRY_AFTER_MIN: Duration = Duration::from_millis(10);
 const RETRY_AFTER_MAX: Duration = Duration::from_millis(160);
-/// Chunks that are read ahead of the network.
+/// The number of snapshot chunks that are read ahead of the network.
 const CHUNKS_AHEAD: usize = 4;
 
 type StreamAnswer = Result<StreamAppendResult<Types>, RPCError<Types>>;
 
-/// Makes the links of one node; `P` is what its storage's snapshots are.
+/// Creates the peer clients of one node. `P` is the storage's snapshot type.
 pub(super) struct Network<P> {
     peers: Arc<Peers>,
     parcel: PhantomData<fn() -> P>,
@@ -92,19 +93,19 @@ impl<P: SnapshotParcel> RaftNetworkFactory<Types> for Network<P> {
     }
 }
 
-/// The way to one node, for one purpose.
+/// openraft's client for one peer and one connection kind.
 pub(super) struct Link<P> {
     peers: Arc<Peers>,
     target: NodeId,
     address: String,
     lane: Lane,
-    /// The peer's log lacked something that was appended to.
+    /// Whether the peer has rejected an append, typically because its log lacked the previous entry.
     refused: AtomicBool,
     parcel: PhantomData<fn() -> P>,
 }
 
 impl<P> Link<P> {
-    /// Votes go where heartbeats go, whatever this link is for.
+    /// Returns a client on the heartbeat connection, which votes and transfers always use.
     fn urgent(&self) -> PeerClient {
         self.peers.client(self.target, &self.address, Lane::Urgent)
     }
@@ -214,16 +215,16 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
     }
 }
 
-/// Doubles up to its end: a peer that comes back should not wait for us.
+/// Returns exponential backoff delays with a low cap, so that a peer that recovers is contacted quickly.
 fn retries() -> impl Iterator<Item = Duration> + Send + 'static {
     std::iter::successors(Some(RETRY_AFTER_MIN), |after| Some((*after * 2).min(RETRY_AFTER_MAX)))
 }
 
 impl<P: SnapshotParcel> Link<P> {
-    /// One stream for all appends of this session; it ends with the first answer that is not one.
+    /// Sends all appends of a replication session on one stream, which ends at the first error or rejection.
     ///
-    /// The first request comes before the connection: openraft's backoff delays requests, so whoever connects first and
-    /// fails tries again without a pause, thousands of times a second.
+    /// The first request is awaited before connecting. openraft's backoff delays requests, so connecting
+    /// first would retry a failed connection thousands of times per second.
     async fn pipelined<'s, S>(
         &'s mut self,
         mut input: S,
@@ -251,7 +252,7 @@ impl<P: SnapshotParcel> Link<P> {
             .and_then(|opened| opened.map_err(|status| CallError::from_status(self.target, &status)));
         let answers = opened.map_err(|error| self.failed(error, RPCTypes::AppendEntries))?.into_inner();
         let hung_up =
-            CallError::Failed { to: self.target, reason: "it hung up with appends unanswered".into() };
+            CallError::Failed { to: self.target, reason: "the peer closed the stream with unacknowledged appends".into() };
         let hung_up = self.failed(hung_up, RPCTypes::AppendEntries);
         let answers = answers.map(move |answer| self.stream_answer(answer));
         Ok(until_first_error(all_answered(answers, unanswered, hung_up)).boxed())
@@ -261,7 +262,7 @@ impl<P: SnapshotParcel> Link<P> {
         let answer = answer.map_err(|status| {
             self.failed(CallError::from_status(self.target, &status), RPCTypes::AppendEntries)
         })?;
-        let append = answer.append.ok_or(Malformed::Missing("the answer to an append"));
+        let append = answer.append.ok_or(Malformed::Missing("an append response"));
         let append = append.map_err(|malformed| self.malformed(&malformed))?;
         self.peers.hear(self.target, &append);
         let result = convert::stream_result_in(append).map_err(|malformed| self.malformed(&malformed))?;
@@ -269,7 +270,8 @@ impl<P: SnapshotParcel> Link<P> {
         Ok(result)
     }
 
-    /// `deadline` is for each piece of it, and for the answer after the last: how long all takes depends on its size.
+    /// Streams a snapshot to the peer. `deadline` applies to each chunk and to the final response, because
+    /// the total time depends on the snapshot's size.
     async fn send_snapshot(
         &self,
         vote: Vote,
@@ -287,8 +289,9 @@ impl<P: SnapshotParcel> Link<P> {
         let call = client.install_snapshot(self.peers.request(self.target, requests));
         let answered = self.peers.call_in_progress(self.target, deadline, progress, call).await;
         if let Ok(Err(error)) = reading.await {
-            // The receiver saw no end marker and installed nothing; its complaint only repeats this one.
-            tracing::error!(%error, to = self.target, "a snapshot cannot be read");
+            // The receiver got no end marker and installed nothing. Its error is only a consequence of this
+            // one.
+            tracing::error!(%error, to = self.target, "failed to read a snapshot for sending");
         }
         let response = answered.map_err(|error| self.failed(error, RPCTypes::InstallSnapshot))?;
         let vote = convert::required_vote(response.vote).map_err(|malformed| self.malformed(&malformed))?;
@@ -296,14 +299,18 @@ impl<P: SnapshotParcel> Link<P> {
     }
 }
 
-/// What earlier leaders appended a peer most likely has. A new leader asks a dozen times how far that goes, each time with up to
-/// a megabyte of it, and leads only then. So the peer is only asked for the last such entry: who has it has all before it.
+/// Replaces the entries of earlier terms in a request with a probe for the last of them.
 ///
-/// It has to be asked each time. Answering openraft's search here, from what the peer said with its vote, saves 3 ms. But openraft takes
-/// each answer for a sign of life and confirms reads by it: a leader that is frozen while it searches could then confirm a read
-/// that a later leader's writes have overtaken.
+/// A peer most likely has those entries already. A new leader probes about a dozen times to find the matching
+/// index before it can lead, and each probe would carry up to a megabyte. By the log matching property, a
+/// peer that has the last entry has all earlier ones.
+///
+/// Each probe must really reach the peer. Responding locally, from the log id in the peer's vote response,
+/// would save 3 ms. But openraft counts each response as an acknowledgement that confirms reads. A leader
+/// that is paused during the search could then confirm a read that is stale because of a later leader's
+/// writes.
 fn without_older_terms(mut request: AppendEntriesRequest<Types>) -> AppendEntriesRequest<Types> {
-    // The log's beginning is for a peer that has nothing.
+    // A request from the start of the log is for a peer that has no entries.
     if request.prev_log_id.is_none() {
         return request;
     }
@@ -315,8 +322,11 @@ fn without_older_terms(mut request: AppendEntriesRequest<Types>) -> AppendEntrie
     request
 }
 
-/// A peer that stops ends its answers without an error. To openraft such an end looks like a session that went well: it
-/// then takes up a request that it had given up, and ends the leader if the log has been purged there.
+/// Appends an error if the response stream ends while requests are still unacknowledged.
+///
+/// A stopping peer ends its stream without an error, which openraft would treat as a successful session. It
+/// would then resume a request that it had abandoned, and stop the leader if that part of the log has been
+/// purged.
 fn all_answered<'s>(
     answers: impl Stream<Item = StreamAnswer> + Send + 's,
     unanswered: Arc<AtomicUsize>,
@@ -330,7 +340,8 @@ fn all_answered<'s>(
     answers.chain(futures_util::stream::once(missing).filter_map(std::future::ready))
 }
 
-/// openraft's answers after a refused append are about a log that is not there; the stream ends with it as well.
+/// Ends the stream after the first error or rejected append, because later responses refer to entries that
+/// the peer does not have.
 fn until_first_error<'s>(
     answers: impl Stream<Item = StreamAnswer> + Send + 's,
 ) -> impl Stream<Item = StreamAnswer> + Send + 's {
@@ -345,7 +356,8 @@ fn part(part: pb::install_snapshot_request::Part) -> pb::InstallSnapshotRequest 
     pb::InstallSnapshotRequest { part: Some(part) }
 }
 
-/// Without an end the sender is dropped, and the receiver's stream ends unfinished.
+/// Reads a snapshot's chunks into `sender`. On an error the sender is dropped, so the peer's stream ends
+/// without an end marker.
 async fn read_parcel(
     parcel: impl SnapshotParcel,
     sender: mpsc::Sender<pb::InstallSnapshotRequest>,
@@ -357,7 +369,7 @@ async fn read_parcel(
         let Some(chunk) = read.0 else { return Ok(()) };
         reader = read.1;
         if sender.send(part(part_out(chunk?))).await.is_err() {
-            // The call has ended, and its answer says why.
+            // The call has ended, and its result carries the reason.
             return Ok(());
         }
         taken.send_replace(());

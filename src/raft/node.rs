@@ -1,9 +1,10 @@
-//! The replicated log as the rest of the JobTracker sees it: propose, read, watch who leads, change who belongs.
+//! `RaftNode`, the interface through which the JobTracker proposes entries, reads, watches the leadership and
+//! changes the membership.
 //!
-//! No openraft type gets out of here. Proposals are handed over at once and answered later, so that a loop can keep
-//! several in flight. What was surely not applied and what nobody can tell are different errors. There is no deadline
-//! inside: a proposal of a leader that is cut off waits until it hears from the others; whoever must not wait puts a
-//! timeout around it and takes the outcome for unknown.
+//! It exposes no openraft types. A proposal is submitted immediately and resolves later, so a caller can keep
+//! several in flight. "Definitely not applied" and "outcome unknown" are distinct errors. Proposals have no
+//! built-in deadline: on a partitioned leader they wait until contact is restored. A caller that cannot wait
+//! must add a timeout and treat the outcome as unknown.
 
 use std::future::Future;
 use std::net::IpAddr;
@@ -48,20 +49,20 @@ use crate::machine::command::RequestKey;
 use crate::machine::{Command, LogEntry};
 use crate::store::{Applied, NodeId, Proposal, Types};
 
-/// What a node is made of, besides its storage.
+/// A node's configuration and dependencies, other than its storage.
 #[derive(Clone, Debug)]
 pub struct RaftSetup {
     pub config: RaftConfig,
     pub identity: Arc<PeerIdentity>,
-    /// This machine's clocks.
+    /// The local wall clock and monotonic clock.
     pub clock: Arc<dyn Clock>,
-    /// How it reaches the others.
+    /// Opens connections to the peers.
     pub dial: Arc<dyn Dial>,
     /// Set if the node may have lost synced entries, its term or its vote. Its storage must be empty then.
     pub repair: Option<PendingRepair>,
 }
 
-/// A handle to this node's consensus; clones are the same node.
+/// A shared handle to this node's Raft instance.
 #[derive(Clone)]
 pub struct RaftNode {
     pub(super) shared: Arc<Shared>,
@@ -76,16 +77,16 @@ pub(super) struct Shared {
     reads: ReadIndexes,
     told: Told,
     belonging: Arc<Belonging>,
-    /// That this node has lost what it had acknowledged is told once.
+    /// Ensures that the warning about lost acknowledged entries is logged only once.
     lost_entries: Once,
     pub(super) started: Instant,
-    /// Tells this start from all others.
+    /// A random id that distinguishes this start of the node from all others.
     pub(super) start: u64,
     /// Set if this node ended consensus because it is a copy of a running member.
     copy_fault: Arc<OnceLock<String>>,
     /// A shutdown has begun; consensus continues while calls drain.
     pub(super) is_stopping: AtomicBool,
-    /// Consensus stops, or has stopped.
+    /// Cancelled when Raft stops.
     pub(super) stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -95,26 +96,27 @@ impl Shared {
         self.core.watch_applied().borrow().as_ref().map_or(0, |applied| applied.index)
     }
 
-    /// The leader sent entries or a heartbeat.
+    /// Records an append or a heartbeat from the leader.
     pub(super) fn hear(&self, append: &Append) {
         let committed = append.leader_commit.as_ref().map_or(0, |committed| committed.index);
         self.told.hear(committed, self.applied(), self.peers.own.monotonic());
         self.belonging.leader_called();
     }
 
-    /// Whether this node leads, and that one is no member.
+    /// Returns whether this node is the leader and `node` is not a member.
     pub(super) fn leads_without(&self, node: NodeId) -> bool {
         !self.peers.is_member(node) && self.leadership.borrow().am_leader
     }
 
-    /// A heartbeat names the last entry that this node has acknowledged, and it does not have it.
+    /// Logs a warning when a heartbeat names an entry that this node once acknowledged but no longer has.
     pub(super) fn lost_entries(&self, acknowledged: u64) {
         self.lost_entries.call_once(|| {
             tracing::warn!(
                 acknowledged,
                 last = self.core.data_metrics().last_log.map_or(0, |last| last.index),
-                "this node has lost entries that it had acknowledged: its directory is an older copy; it catches up, see \
-                 `raftsman help operations`"
+                "this node has lost entries that it had acknowledged, because its data \
+                 directory is an older copy; catching up from the leader (see `raftsman help \
+                 operations`)"
             );
         });
     }
@@ -127,10 +129,10 @@ impl std::fmt::Debug for RaftNode {
 }
 
 impl RaftNode {
-    /// Opens the log and starts to take part. Until `server::serve` runs, this node can be called by nobody.
+    /// Starts Raft on the given storage. Peers cannot reach this node until `server::serve` runs.
     ///
     /// # Errors
-    /// If the configuration is wrong or the storage cannot be read.
+    /// If the configuration is invalid or the storage cannot be read.
     pub async fn start<L, S, I>(
         setup: RaftSetup,
         log: L,
@@ -210,12 +212,13 @@ impl RaftNode {
         &self.shared.peers.identity
     }
 
-    /// Hands an entry over and returns at once; what it returns resolves when the entry is applied, or surely is not.
-    /// Dropping it does not take the entry back. Entries are appended in the order of the calls.
+    /// Submits an entry and returns immediately. The returned future resolves when the entry is applied or
+    /// the proposal fails. Dropping it does not cancel the proposal. Entries are appended in call order.
     pub fn propose(&self, entry: LogEntry) -> Proposed {
         let (responder, receiver) = ProgressResponder::complete_only();
         let mut submission = self.shared.core.clone().write(Proposal::new(entry), responder);
-        // The queue has room for 65,536; only beyond it does this wait, in a task of its own.
+        // openraft's queue holds 65,536 requests. Only when it is full does the submission wait, in a
+        // separate task.
         match tokio::task::unconstrained(&mut submission).now_or_never() {
             Some(Ok(())) => {}
             Some(Err(_)) => return Proposed(Outcome::Stopped),
@@ -224,20 +227,20 @@ impl RaftNode {
         Proposed(Outcome::Waiting(receiver))
     }
 
-    /// The index that a read must wait for to be linearizable. Confirmed by a majority after this call; many callers share
-    /// one confirmation.
+    /// Returns the read index: the index that must be applied before a linearizable read. A majority confirms
+    /// the leadership after this call starts. Concurrent callers share one confirmation.
     ///
     /// # Errors
-    /// If this node does not lead, or no majority confirms it within the election timeout.
+    /// If this node is not the leader, or no majority confirms it within the election timeout.
     pub async fn read_index(&self) -> Result<u64, ReadError> {
         self.shared.reads.ask().await
     }
 
-    /// Makes this node's own tables fit for a linearizable read, leader or not: one hop to the leader if need be, then a
-    /// wait until its index is applied here. Returns that index.
+    /// Prepares a linearizable read of the local tables, on a leader or a follower. It gets the read index,
+    /// from the leader if necessary, waits until that index is applied locally, and returns it.
     ///
     /// # Errors
-    /// If nobody is known to lead, the leader cannot be asked, or this node is too far behind.
+    /// If no leader is known, the leader is unreachable, or this node is too far behind.
     pub async fn linearize(&self, within: Duration) -> Result<u64, ReadError> {
         let index = if self.leads() { self.read_index().await? } else { self.ask_leader(within).await? };
         self.wait_applied(index, within).await?;
@@ -264,7 +267,7 @@ impl RaftNode {
     /// Waits until an index is applied on this node.
     ///
     /// # Errors
-    /// If it is not within the time.
+    /// If the index is not applied in time, or Raft stops.
     pub async fn wait_applied(&self, index: u64, within: Duration) -> Result<(), ReadError> {
         let mut applied = self.shared.core.watch_applied();
         let reached = applied.wait_for(|applied| applied.is_some_and(|applied| applied.index >= index));
@@ -275,10 +278,10 @@ impl RaftNode {
         }
     }
 
-    /// A command to the leader, when this node is not it.
+    /// Forwards a command from this follower to the leader.
     ///
     /// # Errors
-    /// What surely was not applied and what nobody can tell, apart.
+    /// The error distinguishes a command that was definitely not applied from one whose outcome is unknown.
     pub async fn forward(
         &self,
         request: &RequestKey,
@@ -287,40 +290,41 @@ impl RaftNode {
         deadline: Duration,
     ) -> Result<Forwarded, ForwardError> {
         let Some(leader) = self.other_leader() else {
-            let reason = "no other node is known to lead".to_owned();
+            let reason = "no other node is known to be the leader".to_owned();
             return Err(ForwardError::NotApplied { cause: NotApplied::Elsewhere, reason });
         };
         let request = forward::request(request, actor, command, deadline);
         forward::send(&self.shared.peers, leader.id, &leader.node.peer_addr, request).await
     }
 
-    /// Who leads, as it changes.
+    /// Returns a watch channel with the current leadership.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.shared.leadership.clone()
     }
 
-    /// On a leader: how long ago a majority last answered. More than the election timeout means that this node may be cut
-    /// off and another may lead, whatever `leadership` shows.
+    /// On a leader, returns the time since a majority last acknowledged it. A value above the election
+    /// timeout means that this node may be partitioned and replaced, regardless of `leadership`.
     pub fn quorum_silence(&self) -> Option<Duration> {
         status::quorum_silence(&self.shared.core.metrics())
     }
 
-    /// How long ago the leader said anything to this node; none if it never has.
+    /// Returns the time since the last append or heartbeat from a leader, or `None` if there has been none.
     pub fn leader_silence(&self) -> Option<Duration> {
         self.shared.told.silence(self.shared.peers.own.monotonic())
     }
 
-    /// Whether the leader has told this node that it is no member.
+    /// Returns whether the leader has reported that this node is not a member.
     pub fn is_removed(&self) -> bool {
         self.shared.belonging.is_removed()
     }
 
-    /// Ready when it has.
+    /// Completes when the leader reports that this node is not a member.
     pub async fn removed(&self) {
         self.shared.belonging.removed().await;
     }
 
-    /// For how long this node has not applied what was committed then; one that follows closely is never behind for long.
+    /// Returns the apply lag: how long ago this node learned of a commit index that it has not applied yet.
+    /// It stays small on a follower that keeps up.
     pub fn behind_for(&self) -> Duration {
         self.shared.told.behind_for(self.shared.applied(), self.shared.peers.own.monotonic())
     }
@@ -329,22 +333,25 @@ impl RaftNode {
         NodeMetrics::from_openraft(&self.shared.core.metrics())
     }
 
-    /// The cluster's time: what a majority of voters' clocks have reached. Never goes back on this node.
+    /// Returns the cluster time: the time that a majority of the voters' clocks have reached. It never
+    /// decreases on this node.
     pub fn now(&self) -> Timestamp {
         self.shared.peers.now()
     }
 
-    /// What the clocks of a majority show now, which may be behind the cluster's time; none while too few are known.
+    /// Returns the current time of a majority of clocks, which may be behind the cluster time. `None` if too
+    /// few clocks are known.
     pub fn clocks_show(&self) -> Option<Timestamp> {
         self.shared.peers.clocks_show()
     }
 
-    /// The cluster's time is at least this: call it with the machine's `now` when this node begins to lead.
+    /// Sets a lower bound for the cluster time. Call it with the state machine's `now` when this node becomes
+    /// the leader.
     pub fn raise_time(&self, floor: Timestamp) {
         self.shared.peers.clock.raise(floor);
     }
 
-    /// How far each voter's clock is from the majority's, for the alarm.
+    /// Returns the offset of each voter's clock from the majority's, for the clock skew alarm.
     pub fn clock_skews(&self) -> Vec<Skew> {
         self.shared.peers.skews()
     }
@@ -354,10 +361,10 @@ impl RaftNode {
         self.shared.peers.round_trips.lock().to(voter)
     }
 
-    /// How another member stands.
+    /// Requests another member's status.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// If the member does not respond.
     pub async fn peer_status(&self, member: &Member, within: Duration) -> Result<PeerStatus, CallError> {
         let peers = &self.shared.peers;
         // This connection is kept open, so the deadline does not have to cover DNS and handshakes.
@@ -382,10 +389,11 @@ impl RaftNode {
         Ok(status.admin_secret_hash[..].try_into().ok())
     }
 
-    /// Tells a member that a call with this ticket comes to its client port, from there by way of this node.
+    /// Notifies a member that this node will relay a request with this ticket to its client port. `from` is
+    /// the original client's address.
     ///
     /// # Errors
-    /// If it does not answer in time, or is of an older release.
+    /// If the member does not respond in time, or runs an older release.
     pub async fn announce(
         &self,
         member: &Member,
@@ -399,7 +407,7 @@ impl RaftNode {
         peers.call(member.id, within, client.announce(peers.request(member.id, request))).await.map(drop)
     }
 
-    /// Takes a snapshot soon and purges the log below it.
+    /// Asks Raft to build a snapshot and purge the log behind it, without waiting for completion.
     ///
     /// # Errors
     /// If consensus has stopped.
@@ -407,7 +415,8 @@ impl RaftNode {
         self.shared.core.trigger_snapshot().await.map_err(|_| ProposeError::Stopped)
     }
 
-    /// Purges the log up to and including this entry soon, as far as a snapshot has it.
+    /// Asks Raft to purge the log through `upto`, but not beyond the current snapshot. It does not wait for
+    /// completion.
     ///
     /// # Errors
     /// If consensus has stopped.
@@ -415,13 +424,14 @@ impl RaftNode {
         self.shared.core.purge_log(upto).await.map_err(|_| ProposeError::Stopped)
     }
 
-    /// Why consensus ended by itself, if it has.
+    /// Returns the fatal error that stopped Raft, if any.
     pub fn fault(&self) -> Option<String> {
         let of_openraft = || self.shared.core.metrics().running_state.err().map(|error| error.to_string());
         self.shared.copy_fault.get().cloned().or_else(of_openraft)
     }
 
-    /// Hands leadership over if this node has it, then stops. The peer service must still run, and end after this.
+    /// Transfers leadership if this node is the leader, and then stops Raft. The peer service must keep
+    /// running until this returns.
     pub async fn shutdown(&self) {
         self.give_up_leadership().await;
         self.shared.stop.cancel();
@@ -430,8 +440,8 @@ impl RaftNode {
     }
 }
 
-/// An entry on its way.
-#[must_use = "the entry is proposed either way, but only this tells what became of it"]
+/// The future result of a proposal.
+#[must_use = "the entry is proposed either way, but only this future reports the outcome"]
 #[derive(Debug)]
 pub struct Proposed(Outcome);
 
@@ -450,7 +460,7 @@ impl Future for Proposed {
             Outcome::Waiting(receiver) => receiver.poll_unpin(context).map(|answered| match answered {
                 Ok(Ok(response)) => Ok(response.data),
                 Ok(Err(error)) => Err(ProposeError::from(error)),
-                // Consensus stopped with it in hand.
+                // Raft stopped while the proposal was in flight.
                 Err(_) => Err(ProposeError::Unknown),
             }),
         }

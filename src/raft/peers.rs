@@ -1,8 +1,9 @@
-//! The connections to the other JobTrackers, and one call over them: deadline, marks, clock, kind of failure.
+//! Manages the connections to other JobTrackers and runs calls over them: deadlines, identity metadata, clock
+//! readings and error classification.
 //!
-//! Each purpose has a connection of its own, made when it is first used and kept: a heartbeat or a vote never waits
-//! behind a snapshot. What a call's failure says is kept apart: nobody there, no answer in time, or an answer that is an
-//! error. Not here: what openraft makes of it (`network`).
+//! Each kind of traffic has its own lazily opened, persistent connection, so a heartbeat or a vote never
+//! waits behind a snapshot. A failed call is classified as unreachable, timed out, or failed with an error.
+//! `network` maps these to openraft's errors.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -26,26 +27,27 @@ use crate::store::NodeId;
 use crate::tls;
 use crate::wire::FRAME_BYTES;
 
-/// The longest message, both ways: an append of the log store's 2 MiB plus its last entry fits many times.
+/// The maximum message size in both directions. It is many times the size of an append, which the log store's
+/// read limit bounds.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
-/// Connections find out about a peer that vanished without a word after both together.
+/// A peer that disappears without closing its connection is detected after the sum of these two durations.
 pub(super) const KEEPALIVE: Duration = Duration::from_secs(1);
 pub(super) const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A stream may run so far ahead of its reader: appends and snapshots should not stall on it.
+/// The HTTP/2 flow control windows. They are large enough that appends and snapshots do not stall on them.
 pub(super) const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 pub(super) const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
 
 /// How long a node that is about to join counts as a peer: long enough for its membership entry to arrive.
 const EXPECTED_FOR: Duration = Duration::from_secs(60);
 
-/// The connector ignores it; each channel has its own address.
+/// A placeholder URI. The connector ignores it, because each channel has its own address.
 const ORIGIN: &str = "http://peer.raftsman";
 
-/// What a connection is for.
+/// The kind of traffic that a connection carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Lane {
     Append,
-    /// Heartbeats, votes and all that must not wait.
+    /// Heartbeats, votes and other latency-sensitive calls.
     Urgent,
     Snapshot,
     Forward,
@@ -54,31 +56,32 @@ pub(super) enum Lane {
 
 pub(super) type PeerClient = PeerServiceClient<Channel>;
 
-/// How a call failed.
+/// The reason why a call to a peer failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CallError {
-    /// No connection, or one that says that it is not the right one: trying again at once is of no use.
-    #[error("node {to} cannot be reached: {reason}")]
+    /// The connection failed, or the peer rejected this node or has stopped. An immediate retry would not
+    /// help.
+    #[error("node {to} is unreachable: {reason}")]
     Unreachable { to: NodeId, reason: String },
-    #[error("node {to} did not answer within {after:?}")]
+    #[error("node {to} did not respond within {after:?}")]
     Timeout { to: NodeId, after: Duration },
-    #[error("node {to} answered with an error: {reason}")]
+    #[error("node {to} returned an error: {reason}")]
     Failed { to: NodeId, reason: String },
 }
 
 impl CallError {
-    /// The same of an address at which nobody is known yet.
+    /// Formats the error for a peer that is known only by its address.
     pub fn at(&self, address: &str) -> String {
         match self {
-            CallError::Timeout { after, .. } => format!("{address} did not answer within {after:?}"),
+            CallError::Timeout { after, .. } => format!("{address} did not respond within {after:?}"),
             CallError::Unreachable { reason, .. } | CallError::Failed { reason, .. } => {
-                format!("{address} cannot take part: {reason}")
+                format!("cannot use the node at {address}: {reason}")
             }
         }
     }
 }
 
-/// An answer that carries its sender's wall clock.
+/// A response that carries its sender's wall clock.
 pub(super) trait Stamped {
     fn wall_ms(&self) -> u64;
 }
@@ -109,12 +112,12 @@ stamped!(
     WatchResponse,
 );
 
-/// All connections of one node.
+/// This node's connections to its peers, and the clock readings and round trips measured on them.
 #[derive(Debug)]
 pub(super) struct Peers {
     pub(super) identity: Arc<PeerIdentity>,
     pub(super) clock: MajorityClock,
-    /// This machine's own clocks.
+    /// The local wall clock and monotonic clock.
     pub(super) own: Arc<dyn Clock>,
     pub(super) round_trips: Mutex<RoundTrips>,
     dial: Arc<dyn Dial>,
@@ -123,10 +126,11 @@ pub(super) struct Peers {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Where each member is now: who calls may remember where it was.
+    /// The current address of each member. It overrides the address that a caller passes, which may be
+    /// outdated.
     addresses: BTreeMap<NodeId, String>,
     channels: BTreeMap<(NodeId, Lane), (String, Channel)>,
-    /// Addresses of nodes that are about to join, and when that stops counting.
+    /// The addresses of nodes that are about to join, each with its expiry time.
     expected: BTreeMap<String, Instant>,
 }
 
@@ -156,7 +160,7 @@ impl Peers {
         self.clock.skews(self.present())
     }
 
-    /// For a look whether anybody listens at all.
+    /// Returns the dialer, for checking whether a peer's port accepts connections.
     pub(super) fn dialer(&self) -> Arc<dyn Dial> {
         self.dial.clone()
     }
@@ -165,7 +169,8 @@ impl Peers {
         limited(PeerServiceClient::new(self.channel(to, address, lane)))
     }
 
-    /// For an address of which nothing is known yet; its connection is not kept.
+    /// Returns a client on a new connection that is not cached, for an address that may not belong to a
+    /// member.
     pub(super) fn stranger(&self, address: &str) -> PeerClient {
         limited(PeerServiceClient::new(self.connect(address)))
     }
@@ -184,19 +189,20 @@ impl Peers {
         }
     }
 
-    /// Where a member is now; `address` is where it was said to be.
+    /// Returns a member's current address, or `address` if the member is unknown.
     pub(super) fn address(&self, of: NodeId, address: &str) -> String {
         self.known.lock().addresses.get(&of).map_or(address, String::as_str).to_owned()
     }
 
-    /// A member answers at another address than the membership has.
+    /// Overrides the address that the membership records for a member.
     pub(super) fn moved(&self, member: NodeId, address: &str) {
         self.known.lock().addresses.insert(member, address.to_owned());
     }
 
     fn connect(&self, address: &str) -> Channel {
         let endpoint = Endpoint::from_static(ORIGIN);
-        // HTTP/2 forgets such streams by the real clock, and the order of all others changes with that; so never there.
+        // HTTP/2 expires reset streams by the real clock, which would reorder other streams and make the
+        // simulation nondeterministic.
         #[cfg(feature = "simulation")]
         let endpoint = endpoint.http2_reset_stream_duration(Duration::from_secs(86_400));
         endpoint
@@ -209,7 +215,7 @@ impl Peers {
             .connect_with_connector_lazy(Connector::new(self.dial.clone(), address))
     }
 
-    /// Where all members are; connections to others are forgotten.
+    /// Replaces the member addresses, and drops the connections to non-members.
     pub(super) fn set_members(&self, addresses: BTreeMap<NodeId, String>) {
         self.round_trips.lock().retain(|id| addresses.contains_key(id));
         let mut known = self.known.lock();
@@ -217,14 +223,14 @@ impl Peers {
         known.addresses = addresses;
     }
 
-    /// Nodes at these addresses are about to join.
+    /// Registers the addresses of nodes that are about to join.
     pub(super) fn expect(&self, addresses: Vec<String>) {
         let (now, mut known) = (self.own.monotonic(), self.known.lock());
         known.expected.retain(|_, until| *until > now);
         known.expected.extend(addresses.into_iter().map(|address| (address, now + EXPECTED_FOR)));
     }
 
-    /// Of the members, and of the nodes that are about to join.
+    /// Returns the addresses of the members and of the nodes that are about to join.
     pub(super) fn addresses(&self) -> Vec<String> {
         let (now, known) = (self.own.monotonic(), self.known.lock());
         let expected = known.expected.iter().filter(|(_, until)| **until > now).map(|(address, _)| address);
@@ -235,14 +241,14 @@ impl Peers {
         self.known.lock().addresses.contains_key(&node)
     }
 
-    /// A request with this node's marks on it.
+    /// Wraps a message in a request with this node's identity metadata.
     pub(super) fn request<T>(&self, to: NodeId, message: T) -> Request<T> {
         let mut request = Request::new(message);
         self.identity.envelope(to).write(request.metadata_mut());
         request
     }
 
-    /// Runs one call to its end or its deadline, and hears the clock in its answer.
+    /// Runs a call with a deadline, and records the clock reading in its response.
     pub(super) async fn call<T: Stamped>(
         &self,
         to: NodeId,
@@ -253,7 +259,8 @@ impl Peers {
         self.answered(to, answered.map_err(|_| CallError::Timeout { to, after: deadline })?)
     }
 
-    /// The same for a call that is long under way: its deadline begins anew with each `progress`, and at the end of it.
+    /// Like [`Peers::call`], for a long-running call. The deadline restarts on each `progress` signal and
+    /// when that channel closes.
     pub(super) async fn call_in_progress<T: Stamped>(
         &self,
         to: NodeId,
@@ -291,14 +298,15 @@ fn limited(client: PeerClient) -> PeerClient {
 }
 
 impl CallError {
-    /// Whether there was a connection is in the sources of the error; a node that refuses the marks or has stopped counts
-    /// as unreachable as well, because asking again at once changes nothing.
+    /// Classifies a gRPC status. Connection failures are found in its source chain. A peer that rejects the
+    /// identity metadata or has stopped also counts as unreachable, because an immediate retry would not
+    /// help.
     pub(super) fn from_status(to: NodeId, status: &Status) -> CallError {
         if let Some(error) = dial_error(status) {
             return CallError::Unreachable { to, reason: error.to_string() };
         }
         if tls::is_refused(status) {
-            let reason = "it refuses this node's certificate; its log says why".to_owned();
+            let reason = "it rejected this node's certificate; see its log for the reason".to_owned();
             return CallError::Unreachable { to, reason };
         }
         match status.code() {
@@ -335,7 +343,7 @@ mod tests {
     const DEADLINE: Duration = Duration::from_secs(2);
     const STEP: Duration = Duration::from_millis(100);
 
-    /// A call that makes progress so often, and then ends or stands still.
+    /// Runs a call that reports progress `steps` times and then either completes or stalls.
     async fn call(steps: u32, ends: bool) -> Result<pb::StandingResponse, CallError> {
         let identity = PeerIdentity::new(1, Node::default(), None, Box::new(|_| Ok(())));
         let peers = Peers::new(identity, Arc::new(SystemClock), Arc::new(TcpDial));
@@ -358,15 +366,16 @@ mod tests {
         let alert = std::io::Error::other("received fatal alert: UnknownCA");
         let error = CallError::from_status(2, &Status::from_error(Box::new(alert)));
         let said = error.at("n2:5871");
-        assert_eq!(said, "n2:5871 cannot take part: it refuses this node's certificate; its log says why");
+        assert_eq!(said, "cannot use the node at n2:5871: it rejected this node's certificate; see its log for \
+         the reason");
     }
 
-    /// Snapshots of more than a hundred gigabytes could never be sent in the time that was for all of it.
+    /// A total deadline would make it impossible to send snapshots of more than 100 GB.
     #[tokio::test]
     async fn a_call_may_take_for_ever_as_long_as_it_goes_on() {
         let (goes_on, stands_still) = tokio::join!(call(25, true), call(1, false));
-        goes_on.expect("it took longer than the deadline, and never stood still for so long");
-        let stands_still = stands_still.expect_err("it never ends");
+        goes_on.expect("a call that makes progress must outlive the deadline");
+        let stands_still = stands_still.expect_err("a stalled call must time out");
         assert!(
             matches!(stands_still, CallError::Timeout { after, .. } if after == DEADLINE),
             "{stands_still}"

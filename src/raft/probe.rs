@@ -2,8 +2,9 @@
 //!
 //! Replication needs only the direction from the leader. A voter that cannot call its peers looks healthy until it has to lead.
 //!
-//! The leader first tells each side whom to expect, so that TLS accepts hosts that are not in the membership yet. Then each side
-//! calls the other. Nodes that do not respond, or run a release without this call, make no calls themselves.
+//! The leader first sends each side the addresses to expect, so that TLS accepts hosts that are not in the
+//! membership yet. Then each side calls the other. Nodes that do not respond, or run a release without this
+//! call, make no calls themselves.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,14 +18,15 @@ use super::node::RaftNode;
 use super::pb;
 use super::peers::Peers;
 
-/// Far more than any cluster has; it bounds the work of one request.
+/// The maximum number of nodes in a probe. It is far above any real cluster size, and bounds the work of one
+/// request.
 pub(super) const NODES_MAX: usize = 64;
-/// One call over a new TLS connection to a distant peer.
+/// The timeout of one call over a new TLS connection to a distant peer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// A request that makes such calls, with their DNS lookups.
+/// The timeout of a probe request, which covers those calls and their DNS lookups.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A direction in which calls fail.
+/// A failed connection check from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{from} cannot call {to}: {reason}. Check the route between them. With TLS, add the host of {from} to tls.peer_names on {to}, \
@@ -86,7 +88,7 @@ pub(super) async fn serve(peers: &Peers, request: pb::ProbeRequest) -> pb::Probe
     pb::ProbeResponse { wall_ms: peers.wall_ms(), failures }
 }
 
-/// Tells `node` to expect calls, and returns whether it responded.
+/// Asks `node` to accept connections from `callers`, and returns whether it responded.
 async fn prepare(peers: &Peers, node: &Member, callers: &[&Member]) -> bool {
     let expect = callers.iter().map(|caller| caller.node.peer_addr.clone()).collect();
     send(peers, node, pb::ProbeRequest { expect, call: BTreeMap::new() }, CALL_TIMEOUT).await.is_some()
@@ -103,7 +105,7 @@ async fn check(peers: &Peers, from: &Member, targets: &[&Member]) -> Result<(), 
     broken.map_or(Ok(()), Err)
 }
 
-/// None if the node does not respond.
+/// Sends a probe request. Returns `None` if the node does not respond.
 async fn send(
     peers: &Peers,
     to: &Member,

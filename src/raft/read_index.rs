@@ -1,7 +1,8 @@
-//! Linearizable reads: many askers share one confirmation that this node still leads.
+//! Batches read index requests, so that concurrent linearizable reads share one confirmation of leadership.
 //!
-//! Only by asking a majority (ReadIndex), never by a lease: a hand-over elects a new leader within the old one's lease.
-//! An asker is served by a confirmation that began after it asked; whoever comes meanwhile shares the next one.
+//! Leadership is always confirmed with a majority and never with a lease, because fast failover can elect a
+//! new leader within the old leader's lease. Each request is served by a confirmation that started after the
+//! request. Requests that arrive during a confirmation share the next one.
 
 use std::sync::Arc;
 
@@ -11,12 +12,12 @@ use tokio_util::sync::CancellationToken;
 use super::core::Core;
 use super::error::ReadError;
 
-/// Askers that wait; beyond it asking waits too.
+/// The capacity of the request queue. Further callers wait for space.
 const WAITING_MAX: usize = 16_384;
 
 type Asker = oneshot::Sender<Result<u64, ReadError>>;
 
-/// A handle; the loop is `confirm`.
+/// A handle for submitting requests to the [`confirm_batches`] task.
 #[derive(Clone, Debug)]
 pub(super) struct ReadIndexes {
     askers: mpsc::Sender<Asker>,
@@ -28,7 +29,7 @@ impl ReadIndexes {
         (ReadIndexes { askers }, receiver)
     }
 
-    /// The index that a read must wait for to be applied.
+    /// Returns the index that must be applied before a linearizable read.
     pub(super) async fn ask(&self) -> Result<u64, ReadError> {
         let (sender, receiver) = oneshot::channel();
         self.askers.send(sender).await.map_err(|_| ReadError::Stopped)?;
@@ -36,7 +37,7 @@ impl ReadIndexes {
     }
 }
 
-/// Serves the askers until consensus stops.
+/// Serves batches of requests until Raft stops.
 pub(super) async fn confirm(core: Arc<dyn Core>, mut askers: mpsc::Receiver<Asker>, stop: CancellationToken) {
     let mut waiting = Vec::new();
     loop {
@@ -46,7 +47,7 @@ pub(super) async fn confirm(core: Arc<dyn Core>, mut askers: mpsc::Receiver<Aske
         }
         let confirmed = core.read_index().await.map_err(ReadError::from);
         for asker in waiting.drain(..) {
-            // An asker that went away wants no answer.
+            // The caller may have stopped waiting.
             let _ = asker.send(confirmed.clone());
         }
     }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use crate::store::NodeId;
 
-/// One sample is taken per second, so a changed route shows within this many seconds.
+/// One sample is taken per second, so the estimate follows a route change within this many seconds.
 const SAMPLES_MAX: usize = 5;
-/// The first sample includes the TCP and TLS handshakes.
+/// The minimum number of samples for an estimate, because the first one includes the TCP and TLS handshakes.
 const SAMPLES_MIN: usize = 2;
 
 /// The latest samples of each peer that responds.

@@ -1,7 +1,8 @@
-//! The peer port: checks that a call is for this node, hands it to consensus, stamps the answer with the wall clock.
+//! The gRPC service on the peer port. It checks each request's identity metadata, passes the request to Raft,
+//! and adds the wall clock to the response.
 //!
-//! Streams end at their first bad message, with the reason, after what came before it was answered. All streams end when
-//! the server is told to stop, so that stopping needs no deadline.
+//! A stream ends with an error at its first invalid message, after the earlier messages have been processed.
+//! All streams end when the server is asked to stop, so shutdown needs no deadline.
 
 use std::io;
 use std::sync::Arc;
@@ -40,17 +41,18 @@ use crate::store::{NodeId, SnapshotChunk};
 use crate::tls::Port;
 use crate::wire::FRAME_BYTES;
 
-/// A connection that has not said by then that it speaks HTTP/2 is closed.
+/// A connection is closed if it has not sent the HTTP/2 preface within this time.
 const HEAD_WITHIN: Duration = Duration::from_secs(10);
-/// How often a watched leader shows its clock.
+/// The interval between messages on a watch stream. Each carries this node's wall clock.
 const WATCH_BEAT: Duration = Duration::from_millis(500);
 
-/// Why the peer port closed.
+/// A failure of the peer port's server.
 #[derive(Debug, thiserror::Error)]
 #[error("the peer port failed: {0}")]
 pub struct ServeError(#[from] tonic::transport::Error);
 
-/// Serves the other JobTrackers until `stop`; shut the node down before, so that it can still hand leadership over.
+/// Serves the other JobTrackers until `stop` is cancelled. Shut the node down first, so that it can still
+/// transfer leadership.
 ///
 /// # Errors
 /// If the listener fails.
@@ -65,7 +67,7 @@ pub async fn serve(
     serve_on(ports::accept(listener, port, places, HEAD_WITHIN), node, target, stop).await
 }
 
-/// The same on connections of any kind.
+/// Like [`serve`], for any stream of connections.
 ///
 /// # Errors
 /// If `incoming` fails.
@@ -90,7 +92,7 @@ where
     Ok(())
 }
 
-/// The service alone, for who serves it in another way.
+/// Builds the peer service with its message size limits.
 fn service(
     node: RaftNode,
     target: Arc<dyn ForwardTarget>,
@@ -118,25 +120,27 @@ impl PeerPort {
         self.shared().peers.wall_ms()
     }
 
-    /// The message of a call that is for this node. None is while it stops: openraft would end streams of appends without a
-    /// word, so that they come again at once, and log an error for anything else.
+    /// Checks that a request is for this node and returns its message. All requests are rejected while the
+    /// node stops. Otherwise openraft would end append streams without an error, causing immediate
+    /// reconnects, and log an error for every other request.
     fn admit<T>(&self, request: Request<T>) -> Result<T, Status> {
         self.caller(&request)?;
         Ok(request.into_inner())
     }
 
-    /// The same for a call whose response counts in a quorum, see `repair`.
+    /// Like `admit`, for a request whose response counts in a quorum. See `repair`.
     fn admit_to_quorum<T>(&self, request: Request<T>) -> Result<T, Status> {
         let message = self.admit(request)?;
         self.shared().repair.admit()?;
         Ok(message)
     }
 
-    /// The same for what is done on behalf of a node's own callers: for members alone, see `belonging`.
+    /// Like `admit`, for a request that a peer makes on behalf of its own clients. Only members may do that;
+    /// see `removal`.
     fn admit_member<T>(&self, request: Request<T>) -> Result<T, Status> {
         let from = self.caller(&request)?;
         if !self.shared().peers.is_member(from) {
-            return Err(Status::failed_precondition(format!("node {from} is no member of the cluster")));
+            return Err(Status::failed_precondition(format!("node {from} is not a member of the cluster")));
         }
         Ok(request.into_inner())
     }
@@ -155,11 +159,11 @@ fn malformed(error: Malformed) -> Status {
 }
 
 fn stopping() -> Status {
-    Status::aborted("this node stops")
+    Status::aborted("this node is shutting down")
 }
 
 fn stopped(error: Stopped) -> Status {
-    Status::aborted(format!("consensus has stopped on this node: {error}"))
+    Status::aborted(format!("Raft has stopped on this node: {error}"))
 }
 
 #[tonic::async_trait]
@@ -196,7 +200,7 @@ impl PeerService for PeerPort {
         let request = request.into_inner();
         if request.expect.len().max(request.call.len()) > probe::NODES_MAX {
             return Err(Status::invalid_argument(format!(
-                "a probe names at most {} nodes",
+                "a probe may name at most {} nodes",
                 probe::NODES_MAX
             )));
         }
@@ -234,7 +238,8 @@ impl PeerService for PeerPort {
         let shared = Arc::clone(&self.node.shared);
         let requests =
             until_bad(self.admit_to_quorum(request)?, bad.clone()).inspect(move |append| shared.hear(append));
-        // openraft reads on for as long as they come, also when nobody wants its answers any more.
+        // openraft keeps reading requests as long as they arrive, even after the response stream has been
+        // dropped.
         let requests = requests.take_until(stop.clone().cancelled_owned()).boxed();
         let peers = self.shared().peers.clone();
         let answers = self.shared().core.stream_append(requests).map(move |answer| {
@@ -272,7 +277,7 @@ impl PeerService for PeerPort {
         let (ticket, (vote, meta)) = match next_part(&mut parts).await? {
             Part::Header(header) => (header.repair_ticket, convert::header_in(header).map_err(malformed)?),
             Part::File(_) | Part::Data(_) | Part::End(_) => {
-                return Err(out_of_order("a snapshot begins with its header"));
+                return Err(out_of_order("a snapshot stream must start with a header"));
             }
         };
         self.shared().repair.admit_snapshot(ticket, &vote)?;
@@ -281,7 +286,7 @@ impl PeerService for PeerPort {
         let mut ended = false;
         while !ended {
             let chunk = chunk_in(next_part(&mut parts).await?);
-            let chunk = chunk.ok_or_else(|| out_of_order("a snapshot has one header"))?;
+            let chunk = chunk.ok_or_else(|| out_of_order("a snapshot stream must have only one header"))?;
             ended = matches!(chunk, SnapshotChunk::End { .. });
             arriving = blocking(move || arriving.push(chunk).map(|()| arriving)).await?;
         }
@@ -368,7 +373,7 @@ impl PeerService for PeerPort {
     }
 }
 
-/// Ends with the first message that is not one, and leaves the reason behind.
+/// Decodes appends until the first invalid message, and stores the error in `bad`.
 fn until_bad(
     messages: Streaming<pb::StreamAppendRequest>,
     bad: Arc<Mutex<Option<Status>>>,
@@ -396,10 +401,11 @@ fn out_of_order(problem: &str) -> Status {
     Status::invalid_argument(problem)
 }
 
-/// A stream that ends before its end marker broke on the way, whatever it looks like.
+/// Reads the next snapshot part. A stream that ends before the end marker is broken, even if it closed
+/// cleanly.
 async fn next_part(parts: &mut Streaming<pb::InstallSnapshotRequest>) -> Result<Part, Status> {
     let message =
-        parts.message().await?.ok_or_else(|| Status::data_loss("the snapshot ends without its end"))?;
+        parts.message().await?.ok_or_else(|| Status::data_loss("the snapshot stream ended before its end marker"))?;
     message.part.ok_or_else(|| malformed(Malformed::Missing("a snapshot's part")))
 }
 
@@ -408,5 +414,5 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, Status> {
     let done = crate::store::blocking(work).await;
     let done = done.map_err(|error| Status::internal(format!("writing the snapshot panicked: {error}")))?;
-    done.map_err(|error| Status::internal(format!("the snapshot cannot be taken: {error}")))
+    done.map_err(|error| Status::internal(format!("cannot receive the snapshot: {error}")))
 }

@@ -1,7 +1,7 @@
-//! What consensus needs of a snapshot in order to send and to receive it, and how the store's snapshots offer it.
+//! The traits that Raft needs to send and receive snapshots, and their implementations for the store.
 //!
-//! A stream that breaks must never look complete, because an install that fails ends openraft: the end marker and the
-//! checks behind it are the store's. Files are read and written on blocking threads.
+//! A broken stream must never look complete, because a failed install stops openraft. The store provides the
+//! end marker and the verification. Files are read and written on blocking threads.
 
 use std::io;
 
@@ -13,34 +13,36 @@ use crate::store::{self, SnapshotChunk, SnapshotData, SnapshotReader, State};
 pub trait SnapshotParcel: Send + 'static {
     type Reader: Iterator<Item = io::Result<SnapshotChunk>> + Send + 'static;
 
-    /// Its chunks in their order, the end marker last; blocks while it reads.
+    /// Returns an iterator over the chunks, ending with the end marker. The iterator blocks while it reads.
     ///
     /// # Errors
-    /// If it cannot be opened.
+    /// If the snapshot cannot be opened.
     fn reader(&self) -> io::Result<Self::Reader>;
 }
 
-/// Where an arriving snapshot goes.
+/// The storage that receives incoming snapshots.
 pub trait SnapshotIntake: Send + Sync + 'static {
     type Parcel: SnapshotParcel;
 
+    /// Starts receiving a snapshot.
+    ///
     /// # Errors
-    /// If there is no room for it.
+    /// If its storage cannot be created.
     fn begin(&self) -> io::Result<Box<dyn SnapshotReceiver<Self::Parcel>>>;
 }
 
-/// One arriving snapshot; dropped before its end it leaves nothing behind.
+/// Receives one snapshot. Dropping it before `finish` deletes the received data.
 pub trait SnapshotReceiver<P>: Send {
-    /// Blocks while it writes.
+    /// Writes the next chunk, which blocks.
     ///
     /// # Errors
-    /// If it cannot be written, or is not the next chunk.
+    /// If the chunk is out of order or cannot be written.
     fn push(&mut self, chunk: SnapshotChunk) -> io::Result<()>;
 
-    /// Verifies and keeps it, blocking.
+    /// Verifies the snapshot and makes it durable, which blocks.
     ///
     /// # Errors
-    /// If it is not complete, or not what was sent.
+    /// If the snapshot is incomplete or differs from the one that was sent.
     fn finish(self: Box<Self>) -> io::Result<P>;
 }
 
@@ -80,7 +82,7 @@ pub(super) fn part_out(chunk: SnapshotChunk) -> Part {
     }
 }
 
-/// None for a header, which is no chunk.
+/// Converts a protocol message to a chunk. Returns `None` for the header.
 pub(super) fn chunk_in(part: Part) -> Option<SnapshotChunk> {
     match part {
         Part::Header(_) => None,

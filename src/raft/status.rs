@@ -1,4 +1,4 @@
-//! How a node stands, for `cluster status` and for metrics: plain numbers, no openraft types.
+//! A node's Raft status for `cluster status` and metrics, in plain types that do not expose openraft.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::domain::{Timestamp, build_commit};
 use crate::machine::level;
 use crate::store::{LogId, Membership, NodeId, Types};
 
-/// What a node is at the moment.
+/// A node's current Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Learner,
@@ -23,7 +23,7 @@ pub enum Role {
     Stopped,
 }
 
-/// This node's consensus.
+/// This node's Raft status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeMetrics {
     pub id: NodeId,
@@ -33,22 +33,24 @@ pub struct NodeMetrics {
     pub last_log_index: u64,
     pub committed_index: u64,
     pub applied_index: u64,
-    /// 0 without one.
+    /// 0 if there is no snapshot.
     pub snapshot_index: u64,
     pub purged_index: u64,
-    /// On a leader: how long ago a majority last answered. A leader that is cut off shows it only here.
+    /// On a leader, the time since a majority last acknowledged it. This is the only field that reveals a
+    /// partitioned leader.
     pub quorum_silence: Option<Duration>,
     pub voters: Vec<Member>,
     pub learners: Vec<Member>,
-    /// A change of voters is half done: until its end majorities of the old and of the new ones must agree.
+    /// Whether a voter change is in joint consensus, which requires majorities of both the old and the new
+    /// voters.
     pub changing: bool,
-    /// On a leader: up to where each other member's log agrees.
+    /// On a leader, the highest index known to be replicated on each other member.
     pub matched: BTreeMap<NodeId, u64>,
-    /// On a leader: how long ago each other member answered.
+    /// On a leader, the time since each other member last responded.
     pub silence: BTreeMap<NodeId, Duration>,
 }
 
-/// Another node's consensus, as it answered.
+/// The Raft status that another node reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
     pub id: NodeId,
@@ -64,11 +66,11 @@ pub struct PeerStatus {
     pub version: String,
     /// Empty from releases that do not report it.
     pub build_commit: String,
-    /// The highest feature level that its binary knows.
+    /// The highest feature level that the node's binary supports.
     pub feature_level_max: u32,
     pub uptime: Duration,
     pub wall: Timestamp,
-    /// The damage that it is waiting to have repaired.
+    /// The damage for which the node is awaiting repair, if any.
     pub damage: Option<String>,
 }
 
@@ -93,13 +95,14 @@ pub(super) fn is_joint(membership: &Membership) -> bool {
     membership.get_joint_config().len() > 1
 }
 
-/// None on whoever does not lead.
+/// Returns the time since a majority last acknowledged this leader. `None` on other nodes.
 pub(super) fn quorum_silence(metrics: &RaftMetrics<Types>) -> Option<Duration> {
     metrics.last_quorum_acked.map(|acked| acked.elapsed())
 }
 
 impl NodeMetrics {
-    /// This node leads as far as it knows, and no majority has answered it for so long: another may lead by now.
+    /// Returns whether this node considers itself the leader, but no majority has acknowledged it within the
+    /// timeout. Another node may lead by now.
     pub fn is_cut_off(&self, patience: Duration) -> bool {
         self.role == Role::Leader
             && self.voters.len() > 1
@@ -165,7 +168,7 @@ fn role_out(role: Role) -> pb::Role {
 }
 
 impl From<pb::PeerStatusResponse> for PeerStatus {
-    /// A role that this version does not know cannot be a working one.
+    /// A role that this version does not know is reported as stopped.
     fn from(status: pb::PeerStatusResponse) -> PeerStatus {
         let role = match status.role() {
             pb::Role::Learner => Role::Learner,

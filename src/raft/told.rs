@@ -1,37 +1,41 @@
-//! What the leader has told this node lately: that it is there, and how much is committed.
+//! Tracks the last contact from the leader and the commit index that it reported.
 //!
-//! A node remembers who led from before its restart, and what it knows to be committed ends with its own log. So neither
-//! shows whether the leader reaches it, nor how far behind it is; only what arrives does.
+//! Local Raft state shows neither whether the leader can reach this node nor how far behind the node is: the
+//! stored leader may predate a restart, and the local commit index never exceeds the local log. Only incoming
+//! messages provide that information.
 
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// See the module.
+/// The last contact from the leader, and this node's progress towards the leader's commit index.
 #[derive(Debug, Default)]
 pub(super) struct Told(Mutex<Option<Heard>>);
 
 #[derive(Clone, Copy, Debug)]
 struct Heard {
     last: Instant,
-    /// What was committed when this node had last applied all that it was told of, and when that was.
+    /// The commit index that this node is catching up to, and when it was received. It is replaced only after
+    /// it has been applied.
     goal: (u64, Instant),
 }
 
 impl Told {
-    /// The leader said that so much is committed; this node has applied so much.
+    /// Records a message from the leader with commit index `committed`. `applied` is this node's applied
+    /// index.
     pub(super) fn hear(&self, committed: u64, applied: u64, now: Instant) {
         let mut heard = self.0.lock();
         let on_its_way = heard.map(|heard| heard.goal).filter(|(goal, _)| applied < *goal);
         *heard = Some(Heard { last: now, goal: on_its_way.unwrap_or((committed, now)) });
     }
 
-    /// Since when nothing has come; none if nothing ever has.
+    /// Returns the time since the last message, or `None` if there has been none.
     pub(super) fn silence(&self, now: Instant) -> Option<Duration> {
         self.0.lock().map(|heard| now.saturating_duration_since(heard.last))
     }
 
-    /// For how long this node has not reached what was committed then.
+    /// Returns how long this node has been catching up to its target commit index, or zero if it has applied
+    /// it.
     pub(super) fn behind_for(&self, applied: u64, now: Instant) -> Duration {
         let goal = self.0.lock().map(|heard| heard.goal).filter(|(goal, _)| applied < *goal);
         goal.map_or(Duration::ZERO, |(_, since)| now.saturating_duration_since(since))
@@ -48,7 +52,7 @@ mod tests {
         let (told, start) = (Told::default(), SystemClock.monotonic());
         let at = |seconds| start + Duration::from_secs(seconds);
         assert_eq!((told.silence(at(0)), told.behind_for(0, at(9))), (None, Duration::ZERO));
-        // A second behind all the time, and yet it reaches what it was told of.
+        // The follower is always one second behind, but keeps reaching each reported commit index.
         for second in 1..=20 {
             told.hear(second * 100, (second - 1) * 100, at(second));
             assert!(told.behind_for((second - 1) * 100, at(second)) <= Duration::from_secs(1));

@@ -1,14 +1,15 @@
-//! Who takes over from a leader whose process is gone, and when. Pure.
+//! Decides which surviving voter starts an election after the leader's process has exited, and when. Pure.
 //!
-//! The survivor with the longest log goes first, since only it can surely win; among equals the lowest id. The next one
-//! waits a step for the one before it. Raft's votes still decide: a wrong order costs time, never safety.
+//! The voter with the most up-to-date log goes first, because only it is certain to be electable. Ties go to
+//! the lowest node id. Each further voter waits one more step. The Raft election still decides, so a wrong
+//! order costs time but never safety.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use crate::store::{LogId, NodeId, Vote};
 
-/// How a survivor stands.
+/// A voter's current vote and last log id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Standing {
     pub(super) node: NodeId,
@@ -22,57 +23,62 @@ impl Standing {
     }
 }
 
-/// What to do about a leader that is gone.
+/// This node's reaction to the exit of the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
-    /// A later leader is elected already.
+    /// A leader of a later term has already been elected.
     Leave,
-    /// Try, unless another one leads by then.
+    /// Start an election after this delay, unless another node becomes the leader first.
     TryAfter(Duration),
 }
 
-/// `others` are the survivors that answered; those that did not are taken for gone as well.
+/// Ranks this node among the survivors. `others` are the voters that responded; the rest are assumed to be
+/// down too.
 pub(super) fn decide(gone_term: u64, mine: &Standing, others: &[Standing], step: Duration) -> Decision {
     let mut all = others.iter().chain([mine]);
     if all.any(|standing| standing.vote.committed && standing.vote.leader_id.term > gone_term) {
         return Decision::Leave;
     }
     let before_me = others.iter().filter(|other| other.precedence() > mine.precedence()).count();
-    let before_me = u32::try_from(before_me).expect("a cluster has a handful of nodes");
+    let before_me = u32::try_from(before_me).expect("the number of voters fits in a u32");
     Decision::TryAfter(step * before_me)
 }
 
-/// Whether this node granted its vote to another one while it waited for its turn: that election gets its time first, since
-/// a candidate of a later term would end it.
+/// Returns whether this node voted for another candidate while it waited. That election must be given time to
+/// finish, because a candidacy in a later term would abort it.
 pub(super) fn gives_way(before: &Standing, now: &Standing) -> bool {
     now.vote != before.vote && now.vote.leader_id.voted_for != now.node
 }
 
-/// How long an election may take before it is tried again. It doubles: a try ends the one before it, so on a disk that
-/// syncs slower than the first step a constant time would never elect anybody.
+/// Returns how long an election may take before it is retried. The time doubles with each attempt. A retry
+/// aborts the previous election, so a constant time would never elect a leader on a disk whose fsync is
+/// slower than one step.
 pub(super) fn time_to_be_elected(step: Duration, tries: u32) -> Duration {
     step * 2u32.saturating_pow(tries)
 }
 
-/// What the end of the watch on the leader and the attempt to come back say together.
+/// The result of reconnecting to the leader after its watch stream ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Proof {
-    /// The connection broke and its host says that nobody listens: the process is gone.
+    /// The host refused the connection, so the process has exited.
     Gone,
-    /// Somebody listens: a restart, a hiccup, or a listener about to vanish. Look again.
+    /// The port accepts connections: the leader restarted, the error was transient, or the listener is about
+    /// to close. Check again.
     Listening,
-    /// No answer says nothing: slow, frozen, cut off. The timers decide.
+    /// A timeout or another error proves nothing, since the leader may be slow, paused or partitioned. The
+    /// election timeout applies.
     Silent,
 }
 
-/// What was seen of a leader while its stream lasted.
+/// The outcome of one watch stream to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Watched {
-    /// There was no stream.
+    /// The stream could not be opened, or delivered no message.
     Nothing,
-    /// There was one, from this start of its process.
+    /// The stream ended. The value is the incarnation id of the leader's process.
     Broke(u64),
-    /// Another start than before answered: the leader's process has ended, and a new one never leads the same term.
+    /// The incarnation id changed. The leader's process has exited, and a restarted process never leads the
+    /// same term.
     Restarted,
 }
 
@@ -93,7 +99,7 @@ mod tests {
         Standing { node, vote, last_log: Some(log_id(3, index)) }
     }
 
-    /// Node 9 led term 3 and is gone.
+    /// Returns a follower of node 9, which led term 3 and has exited.
     fn follower(node: NodeId, index: u64) -> Standing {
         standing(node, Vote::new_committed(3, 9), index)
     }
@@ -114,9 +120,9 @@ mod tests {
         let before = follower(2, 7);
         let granted = standing(2, Vote::new(4, 1), 7);
         assert!(gives_way(&before, &granted));
-        assert!(!gives_way(&before, &before), "nothing happened: it is its turn");
-        assert!(!gives_way(&granted, &granted), "that election had its time");
-        assert!(!gives_way(&before, &standing(2, Vote::new(4, 2), 7)), "its own candidacy");
+        assert!(!gives_way(&before, &before), "an unchanged vote must not defer the election");
+        assert!(!gives_way(&granted, &granted), "the earlier election has already had its time");
+        assert!(!gives_way(&before, &standing(2, Vote::new(4, 2), 7)), "a vote for itself must not defer the election");
     }
 
     #[test]

@@ -1,10 +1,13 @@
-//! Failing over without waiting for timers, when the leader's process is surely gone.
+//! Fast failover: elects a new leader without waiting for the election timeout when the leader's process has
+//! provably exited.
 //!
-//! Each follower holds a stream open to its leader. When that breaks *and* the leader's host refuses a new connection,
-//! the process has ended: not slow, not frozen, not cut off. The same is proved when another start of it answers. Then a
-//! survivor starts the hand-over that the leader would have asked for had it gone in peace. Votes and logs decide as always,
-//! so it is safe whoever is wrong about what; but it elects within the old leader's lease, so reads never trust a lease. Never
-//! on a timeout.
+//! Each follower keeps a watch stream open to its leader. If the stream breaks *and* the leader's host
+//! refuses a new connection, the process has exited, as opposed to being slow, paused or partitioned. A
+//! changed incarnation id proves the same. A timeout never triggers fast failover.
+//!
+//! A surviving voter then starts the leadership transfer that the leader would have requested in a graceful
+//! shutdown. Votes and logs decide the election as usual, so a wrong diagnosis cannot violate safety.
+//! However, the election happens within the old leader's lease, so reads must never rely on a lease.
 
 mod decide;
 
@@ -26,19 +29,21 @@ use super::peers::{CallError, Lane, Peers};
 use crate::failpoint::failpoint;
 use crate::store::NodeId;
 
-/// After so many tries, each with twice the time of the one before, the timers have taken over anyway.
+/// The maximum number of election attempts. Each takes twice as long as the previous one, so by then the
+/// normal election timeout has expired.
 const TRIES_MAX: u32 = 6;
-/// A listener that is about to vanish is seen through at once; one that stays is not pestered.
+/// The number of reconnects without a delay, which quickly detect a listener that is about to close. Later
+/// reconnects back off.
 const LOOKS_AT_ONCE: u32 = 3;
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
-/// Who waits for another survivor asks so often whether that one still goes first.
+/// How often a waiting survivor checks whether another one still ranks before it.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(5);
-/// How long after a leader's silence its stream is tried again.
+/// The delay before the watch stream is reopened after the leader did not respond.
 const REWATCH_AFTER: Duration = Duration::from_millis(200);
-/// Opening the stream.
+/// The timeout for opening the watch stream.
 const WATCH_OPENS_WITHIN: Duration = Duration::from_secs(1);
 
-/// One node's readiness to take over.
+/// The task that watches the leader and starts an election when its process exits.
 pub(super) struct Survivor {
     pub(super) core: Arc<dyn Core>,
     pub(super) peers: Arc<Peers>,
@@ -55,7 +60,7 @@ impl Survivor {
         }
     }
 
-    /// Ends when consensus stops.
+    /// Watches each successive leader until Raft stops.
     async fn watch_leaders(&mut self) {
         let mut leadership = self.leadership.clone();
         loop {
@@ -82,7 +87,8 @@ impl Survivor {
         self.step.max(2 * self.peers.round_trips.lock().longest())
     }
 
-    /// Watches one leader until it is gone, and takes over. Dropped as soon as another one leads.
+    /// Watches one leader until its process exits, and then starts an election. The future is dropped as soon
+    /// as another node leads.
     async fn outlive(&self, leader: &Leader) {
         let (mut start, mut looks) = (None, 0);
         loop {
@@ -104,7 +110,7 @@ impl Survivor {
         }
     }
 
-    /// Returns once the stream has ended, for whatever reason, or shows another start than before.
+    /// Returns when the watch stream ends for any reason, or reports an incarnation id other than `before`.
     async fn watch_until_it_breaks(&self, leader: &Leader, before: Option<u64>) -> Watched {
         let mut client = self.peers.client(leader.id, &leader.node.peer_addr, Lane::Watch);
         let opening = client.watch(self.peers.request(leader.id, pb::WatchRequest {}));
@@ -138,22 +144,23 @@ impl Survivor {
             }
             let Some(now) = self.my_standing().await else { return };
             if gives_way(&before, &now) {
-                tracing::info!(term = now.vote.leader_id.term, "another survivor is being elected");
+                tracing::info!(term = now.vote.leader_id.term, "fast failover: waiting for the election of another candidate");
             } else {
-                tracing::info!(gone = gone.id, term = gone.term, "the leader's process is gone; taking over");
+                tracing::info!(gone = gone.id, term = gone.term, "fast failover: the leader's process has exited; starting an election");
                 if !self.try_to_lead().await {
                     return;
                 }
             }
-            // If it works, another leads, and this is dropped.
+            // If the election succeeds, the leader changes and this future is dropped.
             tokio::time::sleep(time_to_be_elected(self.step(), tries)).await;
         }
     }
 
-    /// Returns whether there still is something to take over.
+    /// Waits until this node's rank allows it to start an election. Returns `false` if it should not start
+    /// one.
     ///
-    /// The logs may grow by what the leader sent last while the survivors ask each other, and then each of them lets the other go
-    /// first. So they ask again.
+    /// The leader's last entries may arrive while the survivors poll each other, so that each of them sees
+    /// the other as further ahead. The survivors therefore poll repeatedly.
     async fn wait_for_its_turn(&self, gone: &Leader) -> bool {
         let began = self.peers.own.monotonic();
         loop {
@@ -167,7 +174,7 @@ impl Survivor {
         }
     }
 
-    /// None for a node that does not vote, or when consensus has stopped.
+    /// Returns `None` if this node is not a voter, or Raft has stopped.
     async fn my_standing(&self) -> Option<Standing> {
         let membership = self.core.metrics().membership_config;
         let votes = membership.membership().voter_ids().any(|id| id == self.me());
@@ -184,14 +191,15 @@ impl Survivor {
         answers.into_iter().flatten().collect()
     }
 
-    /// openraft's own hand-over, with what this node votes for now: false when consensus has stopped.
+    /// Starts an election through openraft's leadership transfer, using this node's current vote. Returns
+    /// `false` if Raft has stopped.
     async fn try_to_lead(&self) -> bool {
         let Ok((vote, _)) = self.core.vote_and_last_log().await else { return false };
         let request = TransferLeaderRequest::new(vote, self.me(), None);
         match self.core.handle_transfer(request).await {
             Ok(Ok(())) => true,
             Ok(Err(refused)) => {
-                tracing::info!(%refused, "not taking over yet");
+                tracing::info!(%refused, "fast failover: the election cannot start yet");
                 true
             }
             Err(_) => false,
@@ -199,9 +207,10 @@ impl Survivor {
     }
 }
 
-/// That nobody leads, as during a candidacy, is no reason to give up; false when consensus has stopped.
+/// Waits until a leader other than `old` is known, through any period without a leader. Returns `false` if
+/// Raft has stopped.
 async fn another_leads(leadership: &mut watch::Receiver<Leadership>, old: &Leader) -> bool {
-    // The same one with another address counts as well: a new learner learns it late.
+    // The same leader with a different address counts too, because a new learner receives the address late.
     let another = |seen: &Leadership| seen.leader.as_ref().is_some_and(|leader| leader != old);
     leadership.wait_for(another).await.is_ok()
 }
@@ -213,7 +222,8 @@ async fn standing_of(peers: &Peers, id: NodeId, address: String, within: Duratio
     Some(Standing { node: id, vote, last_log: convert::optional_in(response.last_log) })
 }
 
-/// Also keeps the connection warm and the clock heard, when nothing else is said to that node.
+/// Requests a peer's election state. The call also keeps an idle connection open and refreshes the peer's
+/// clock reading.
 pub(super) async fn ask_standing(
     peers: &Peers,
     id: NodeId,

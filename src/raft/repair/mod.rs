@@ -1,9 +1,10 @@
 //! Keeps a node with damaged files out of every quorum until a leader has restored it. `docs/decisions/disk-damage.md` explains
 //! why this is safe.
 //!
-//! The node runs with an empty log and rejects votes, pre-votes, appends, heartbeats and leadership transfers. It accepts one
-//! thing: a snapshot that carries its ticket. The ticket is drawn at each start, so it proves that the leader (see [`source`])
-//! confirmed its leadership after the node lost its data.
+//! The node runs with an empty log and rejects votes, pre-votes, appends, heartbeats and leadership
+//! transfers. It accepts only a snapshot that carries its ticket. The ticket is a random number generated at
+//! each start, so it proves that the leader (see [`source`]) confirmed its leadership after the node lost its
+//! data.
 
 pub(super) mod source;
 
@@ -48,7 +49,7 @@ pub(super) struct RepairGate {
     needed: Option<PendingRepair>,
     ticket: u64,
     finished: CancellationToken,
-    /// A leader that has a majority without this node has called.
+    /// Notified when a leader that has a majority without this node offers a repair.
     offered: Notify,
 }
 
@@ -64,18 +65,19 @@ impl RepairGate {
     /// Rejects a call whose response could count in a quorum.
     pub(super) fn admit(&self) -> Result<(), Status> {
         match self.pending() {
-            Some(_) => Err(Status::failed_precondition("it has damaged files and is waiting for a repair")),
+            Some(_) => Err(Status::failed_precondition("this node has damaged files and is waiting for a repair")),
             None => Ok(()),
         }
     }
 
-    /// The vote that deposes `leader`, if this node may have voted in a later term. Such a leader cannot repair it.
+    /// Returns a vote that deposes `leader`, if this node may have voted in a later term. Such a leader
+    /// cannot repair it.
     pub(super) fn higher_vote(&self, leader: &Vote, me: NodeId) -> Option<Vote> {
         let term = self.pending()?.repair.term?;
         (term > leader.leader_id.term).then(|| Vote::new(term, me))
     }
 
-    /// Rejects every snapshot but the one that repairs this node.
+    /// While a repair is pending, rejects every snapshot except the one that repairs this node.
     pub(super) fn admit_snapshot(&self, ticket: u64, leader: &Vote) -> Result<(), Status> {
         let term = self.pending().and_then(|pending| pending.repair.term).unwrap_or(0);
         if ticket == self.ticket && leader.leader_id.term >= term { Ok(()) } else { self.admit() }
@@ -153,8 +155,8 @@ mod tests {
         assert!(gate.admit().is_err());
         assert!(gate.admit_snapshot(7, &leader(5)).is_ok());
         assert!(gate.admit_snapshot(0, &leader(5)).is_err(), "an ordinary snapshot may be too old");
-        assert!(gate.admit_snapshot(6, &leader(5)).is_err(), "it was meant for an earlier start");
-        assert!(gate.admit_snapshot(7, &leader(4)).is_err(), "the node would forget its vote in term 5");
+        assert!(gate.admit_snapshot(6, &leader(5)).is_err(), "the ticket belongs to an earlier start");
+        assert!(gate.admit_snapshot(7, &leader(4)).is_err(), "the node would lose its vote in term 5");
         assert_eq!(gate.higher_vote(&leader(4), 1), Some(Vote::new(5, 1)));
         assert_eq!(gate.higher_vote(&leader(5), 1), None);
         gate.finished.cancel();

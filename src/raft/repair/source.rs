@@ -1,7 +1,9 @@
-//! The leader's part of a repair: it finds the members that need one, and sends each a snapshot of its whole log.
+//! The leader's side of a repair: it finds the members that need one, and sends each a snapshot that covers
+//! its whole log.
 //!
-//! The order is what makes it safe: learn the member's ticket, confirm leadership with a majority, note the end of the log, and
-//! only then take the snapshot. The member responds to no heartbeat, so it is not part of that majority.
+//! Safety depends on the order of the steps: get the member's ticket, confirm leadership with a majority,
+//! record the end of the log, and only then take the snapshot. The member rejects heartbeats, so it is not
+//! part of that majority.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,14 +22,15 @@ use super::super::peers::{CallError, Lane};
 use super::super::snapshot::SnapshotParcel;
 use crate::store::{NodeId, Types};
 
-/// How often a leader looks for silent members, and at the progress of its snapshot.
+/// How often the leader checks for unresponsive members, and for the completion of its snapshot.
 const POLL_EVERY: Duration = Duration::from_millis(200);
 /// A failed repair may have sent a whole snapshot, so it is not repeated at once.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Runs until consensus stops. A node that needs a repair itself starts no election until then.
+/// Repairs other members until Raft stops. If this node needs a repair itself, elections stay disabled until
+/// it is repaired.
 pub(in super::super) async fn run<S>(node: RaftNode, raft: Raft<Types, S>)
 where
     S: RaftStateMachine<Types, SnapshotData: SnapshotParcel>,
@@ -74,7 +77,8 @@ where
         }
     }
 
-    /// Empty unless this node leads. A member under repair looks silent, because it rejects heartbeats.
+    /// Returns the unresponsive members, or none if this node is not the leader. A member under repair is
+    /// unresponsive, because it rejects heartbeats.
     fn silent_members(&self) -> Vec<Member> {
         if !self.node.shared.leadership.borrow().am_leader {
             return Vec::new();
@@ -123,12 +127,13 @@ where
         peers.call(member.id, self.request_timeout(), call).await
     }
 
-    /// Keeps the member from timing out while a large snapshot is built and sent. Returns when the repair is pointless.
+    /// Keeps the member from timing out while a large snapshot is built and sent. Returns when the repair can
+    /// no longer succeed.
     async fn keep_member_waiting(&self, member: &Member, ticket: u64) -> Failure {
         loop {
             tokio::time::sleep(POLL_EVERY).await;
             if !self.node.shared.leadership.borrow().am_leader {
-                return "this node no longer leads".into();
+                return "this node is no longer the leader".into();
             }
             if self.check(member).await.is_ok_and(|now| ![0, ticket].contains(&now.ticket)) {
                 return "the member has restarted".into();
@@ -140,7 +145,8 @@ where
         let shared = &self.node.shared;
         let (vote, _) = shared.core.vote_and_last_log().await?;
         self.node.read_index().await?;
-        // The end of the log, not the commit index: this leader may still count on any entry that the member has acknowledged.
+        // Use the end of the log, not the commit index: this leader may still rely on any entry that the
+        // member has acknowledged.
         let (confirmed, end) = shared.core.vote_and_last_log().await?;
         if confirmed != vote {
             return Err("the leader has changed".into());
@@ -155,7 +161,7 @@ where
             tokio::time::sleep(POLL_EVERY).await;
         }
         let snapshot = self.raft.get_snapshot().await?.ok_or("there is no snapshot")?;
-        // With an entry of a later term, the snapshot need not contain this leader's log.
+        // If the snapshot ends with an entry of a later term, it may not contain this leader's log.
         let last = snapshot.meta.last_log_id;
         if last < end || last.map(|last| last.leader_id.term) != Some(vote.leader_id.term) {
             return Err("the leader has changed".into());
@@ -166,15 +172,16 @@ where
         if accepted == vote { Ok(()) } else { Err("the member follows a later leader".into()) }
     }
 
-    /// A member that has lost its term may have voted for a candidate whose election is still open, and which a majority has not
-    /// heard of. Only asking every other voter rules that out.
+    /// A member that has lost its term may have voted for a candidate whose election is still open and
+    /// unknown to a majority. Only querying every other voter rules that out.
     async fn rule_out_later_terms(&self, damaged: NodeId, term: u64) -> Result<(), Failure> {
         let voters = self.node.metrics().voters;
         for voter in voters.iter().filter(|voter| ![damaged, self.node.id()].contains(&voter.id)) {
             let peers = &self.node.shared.peers;
             let standing = ask_standing(peers, voter.id, &voter.node.peer_addr, self.request_timeout()).await;
             let standing = standing.map_err(|error| {
-                format!("it has lost its term, so every other voter must respond; start or remove {voter}: {error}")
+                format!("the member has lost its term, so every other voter must respond; start or \
+                 remove {voter}: {error}")
             })?;
             if standing.vote.is_none_or(|vote| vote.term > term) {
                 return Err(format!("{voter} is in a later term").into());

@@ -26,10 +26,11 @@ use crate::ports::Places;
 use crate::store::{Node, NodeId, State, StateOptions, Store};
 use crate::tls::Port;
 
-/// Far above what anything here takes, far below what a person waits.
+/// The timeout of every wait in these tests. It is far longer than any step needs, but still reports a hang
+/// quickly.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 
-/// One JobTracker without its jobs.
+/// A Raft node with storage and a peer port, but without the rest of a JobTracker.
 pub(super) struct TestNode {
     pub(super) member: Member,
     pub(super) node: RaftNode,
@@ -40,7 +41,7 @@ pub(super) struct TestNode {
     dir: Option<TempDir>,
 }
 
-/// Proposes what is forwarded to it.
+/// Proposes the commands that are forwarded to it.
 struct Target {
     node: RaftNode,
     state: State,
@@ -59,7 +60,7 @@ impl ForwardTarget for Target {
         Box::pin(async move {
             match proposed.await {
                 Ok(Applied { index, mut replies, .. }) => {
-                    Ok(Forwarded { index, term, reply: replies.pop().expect("one command, one reply") })
+                    Ok(Forwarded { index, term, reply: replies.pop().expect("one command yields one reply") })
                 }
                 Err(error @ ProposeError::Unknown) => {
                     Err(ForwardError::Unknown { reason: error.to_string() })
@@ -82,26 +83,26 @@ impl ForwardTarget for Target {
 impl TestNode {
     fn start(dir: TempDir, address: &str, board: &Arc<Board>, config: RaftConfig) -> TestNode {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        let runtime = runtime.expect("threads can be made");
+        let runtime = runtime.expect("failed to build the runtime");
         let (member, node, state, stop, serving) = runtime.block_on(async {
-            let store = Store::open(dir.path(), StateOptions::production()).expect("a directory of its own");
+            let store = Store::open(dir.path(), StateOptions::production()).expect("failed to open the store");
             let id = store.data_dir.node_id();
-            let listener = TcpListener::bind(address).await.expect("the address is free");
-            let address = listener.local_addr().expect("it is bound").to_string();
+            let listener = TcpListener::bind(address).await.expect("failed to bind the peer port");
+            let address = listener.local_addr().expect("the listener is bound").to_string();
             board.place(&address, id);
             let node = Node { name: format!("n{id}"), peer_addr: address, client_addr: String::new() };
             let member = Member { id, node: node.clone() };
             let dial = Arc::new(CutDial { from: id, board: board.clone() });
             let Store { log, state, data_dir } = store;
             let cluster = data_dir.cluster_id();
-            // The directory's lock lives as long as the node does.
+            // The callback owns the data directory, so its lock is held as long as the node lives.
             let data_dir = Mutex::new(data_dir);
             let remember =
                 move |cluster: &str| data_dir.lock().join_cluster(cluster).map_err(std::io::Error::other);
             let identity = PeerIdentity::new(id, node, cluster, Box::new(remember));
             let setup = RaftSetup { config, identity, clock: Arc::new(SystemClock), dial, repair: None };
             let node =
-                RaftNode::start(setup, log, state.state_machine(), state.clone()).await.expect("it starts");
+                RaftNode::start(setup, log, state.state_machine(), state.clone()).await.expect("failed to start Raft");
             let target = Arc::new(Target { node: node.clone(), state: state.clone() });
             let stop = CancellationToken::new();
             let places = Places::new("JobTrackers", 256, PATIENCE);
@@ -128,21 +129,22 @@ impl TestNode {
         Digest { index: machine.applied_index(), value: machine.digest() }
     }
 
-    /// As the end of its process: sockets close, nothing is said. Returns at once; the handle waits for the last thread.
+    /// Simulates a process crash: the sockets close without any shutdown messages. Returns immediately; the
+    /// result is used to wait for the node's threads.
     pub(super) fn kill(mut self) -> Killed {
-        let runtime = self.runtime.take().expect("it runs");
+        let runtime = self.runtime.take().expect("the node is running");
         let ending = std::thread::spawn(move || runtime.shutdown_timeout(PATIENCE));
-        let dir = self.dir.take().expect("it has one");
+        let dir = self.dir.take().expect("the node has a directory");
         Killed { address: self.member.node.peer_addr.clone(), dir, ending }
     }
 
-    /// As SIGTERM: leadership first, then the peer port with all its streams.
+    /// Simulates SIGTERM: transfers leadership, then closes the peer port and all its streams.
     pub(super) async fn stop_gracefully(&mut self) {
         self.node.shutdown().await;
         self.stop.cancel();
-        let serving = self.serving.take().expect("it is stopped once");
-        let served = tokio::time::timeout(PATIENCE, serving).await.expect("no stream holds it up");
-        served.expect("it does not panic").expect("its listener is sound");
+        let serving = self.serving.take().expect("the node is stopped only once");
+        let served = tokio::time::timeout(PATIENCE, serving).await.expect("open streams must not delay the shutdown");
+        served.expect("the server must not panic").expect("the listener must not fail");
     }
 }
 
@@ -154,7 +156,7 @@ impl Drop for TestNode {
     }
 }
 
-/// What is left of a killed node.
+/// The address and the data directory of a killed node, for restarting it.
 pub(super) struct Killed {
     address: String,
     dir: TempDir,
@@ -162,7 +164,7 @@ pub(super) struct Killed {
 }
 
 impl Killed {
-    /// It will be started with another port.
+    /// Makes the node restart on a different port.
     pub(super) fn moves(mut self) -> Killed {
         "127.0.0.1:0".clone_into(&mut self.address);
         self
@@ -170,18 +172,18 @@ impl Killed {
 
     fn wait_for_its_end(&mut self) {
         let ending = std::mem::replace(&mut self.ending, std::thread::spawn(|| {}));
-        ending.join().expect("its threads end");
+        ending.join().expect("the node's threads must exit");
     }
 
-    /// Its directory as it is now.
+    /// Returns a copy of the node's data directory.
     pub(super) fn backup(&mut self) -> TempDir {
         self.wait_for_its_end();
-        let copy = tempfile::tempdir().expect("a temporary directory");
+        let copy = tempfile::tempdir().expect("failed to create a temporary directory");
         copy_files(self.dir.path(), copy.path());
         copy
     }
 
-    /// Another directory takes the place of its own.
+    /// Replaces the node's data directory with `backup`.
     pub(super) fn restore(&mut self, backup: TempDir) {
         self.wait_for_its_end();
         self.dir = backup;
@@ -189,14 +191,14 @@ impl Killed {
 }
 
 fn copy_files(from: &Path, to: &Path) {
-    for entry in std::fs::read_dir(from).expect("it is a directory") {
-        let entry = entry.expect("it can be read");
+    for entry in std::fs::read_dir(from).expect("failed to list the directory") {
+        let entry = entry.expect("failed to read a directory entry");
         let to = to.join(entry.file_name());
-        if entry.file_type().expect("it has a type").is_dir() {
-            std::fs::create_dir(&to).expect("it is not there yet");
+        if entry.file_type().expect("failed to read the file type").is_dir() {
+            std::fs::create_dir(&to).expect("failed to create the directory");
             copy_files(&entry.path(), &to);
         } else {
-            std::fs::copy(entry.path(), to).expect("it can be copied");
+            std::fs::copy(entry.path(), to).expect("failed to copy the file");
         }
     }
 }
@@ -209,21 +211,21 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// `count` voters and the first leader.
+    /// Starts a cluster of `count` voters and waits for its first leader.
     pub(super) async fn start(count: usize, config: RaftConfig) -> Cluster {
         let mut cluster = Cluster { board: Board::new(), nodes: Vec::new(), config };
         for _ in 0..count {
             cluster.add_node();
         }
         let members = cluster.nodes.iter().map(|node| node.member.clone()).collect();
-        cluster.nodes[0].node.initialize("test-cluster", members).await.expect("new nodes make a cluster");
+        cluster.nodes[0].node.initialize("test-cluster", members).await.expect("failed to initialize the cluster");
         cluster.leader().await;
         cluster
     }
 
-    /// A node that belongs to nothing yet; returns its index.
+    /// Starts a node that has not joined a cluster, and returns its index.
     pub(super) fn add_node(&mut self) -> usize {
-        let dir = tempfile::tempdir().expect("a temporary directory");
+        let dir = tempfile::tempdir().expect("failed to create a temporary directory");
         let (board, config) = (self.board.clone(), self.config.clone());
         self.nodes.push(outside(move || TestNode::start(dir, "127.0.0.1:0", &board, config)));
         self.nodes.len() - 1
@@ -233,12 +235,12 @@ impl Cluster {
         let Killed { address, dir, ending } = killed;
         let (board, config) = (self.board.clone(), self.config.clone());
         self.nodes.push(outside(move || {
-            ending.join().expect("its threads end");
+            ending.join().expect("the node's threads must exit");
             TestNode::start(dir, &address, &board, config)
         }));
     }
 
-    /// Where a leader is that can decide, among all nodes.
+    /// Waits for a leader that has applied the first entry of its term, and returns its index.
     pub(super) async fn leader(&self) -> usize {
         self.leader_among(|_| true).await
     }
@@ -248,7 +250,7 @@ impl Cluster {
             self.nodes.iter().enumerate().filter(|(_, node)| wanted(node.id())).map(|(at, node)| {
                 let mut leadership = node.node.leadership();
                 Box::pin(async move {
-                    // A node that stops never leads.
+                    // A stopped node never becomes the leader.
                     match leadership.wait_for(|seen| seen.am_leader).await {
                         Ok(_) => at,
                         Err(_) => std::future::pending().await,
@@ -256,10 +258,10 @@ impl Cluster {
                 })
             });
         let first = futures_util::future::select_all(waiting);
-        tokio::time::timeout(PATIENCE, first).await.expect("somebody leads").0
+        tokio::time::timeout(PATIENCE, first).await.expect("a leader must be elected").0
     }
 
-    /// Proposes on whoever leads until it is applied; what was refused or lost is tried again.
+    /// Proposes an entry on the current leader and returns its index. Rejected or lost proposals are retried.
     pub(super) async fn apply(&self, name: &str) -> u64 {
         let trying = async {
             loop {
@@ -270,34 +272,34 @@ impl Cluster {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, trying).await.expect("it is applied")
+        tokio::time::timeout(PATIENCE, trying).await.expect("the entry must be applied")
     }
 
-    /// All nodes have applied `index`, and all tables are the same.
+    /// Waits until all nodes have applied `index`, and asserts that their digests are equal.
     pub(super) async fn agree_at(&self, index: u64) {
         for node in &self.nodes {
-            node.node.wait_applied(index, PATIENCE).await.expect("it catches up");
+            node.node.wait_applied(index, PATIENCE).await.expect("the node must catch up");
         }
         let digests: Vec<Digest> = self.nodes.iter().map(TestNode::digest).collect();
         assert!(digests.iter().all(|digest| *digest == digests[0]), "{digests:?}");
     }
 }
 
-/// Starting a runtime is not allowed inside another.
+/// Runs `work` on a new thread, because a runtime cannot be started inside another one.
 fn outside<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-    std::thread::scope(|scope| scope.spawn(work).join().expect("the node starts"))
+    std::thread::scope(|scope| scope.spawn(work).join().expect("failed to start the node"))
 }
 
 pub(super) fn command(name: &str) -> Command {
-    Command::ClientOpen(ClientOpen { identity: Identity::new(name).expect("a right name") })
+    Command::ClientOpen(ClientOpen { identity: Identity::new(name).expect("the name is a valid identity") })
 }
 
 pub(super) fn entry(node: &TestNode, name: &str) -> LogEntry {
     LogEntry { at: node.node.now(), commands: vec![command(name)] }
 }
 
-/// Runs a story beside the nodes' own runtimes.
+/// Runs a test scenario on a runtime that is separate from those of the nodes.
 pub(super) fn story(story: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.expect("a runtime can be made").block_on(story);
+    runtime.expect("failed to build the runtime").block_on(story);
 }

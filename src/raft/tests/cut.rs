@@ -1,4 +1,5 @@
-//! A network that can be cut: a black hole, as a pulled cable makes it, not a refused connection.
+//! A test network that can be partitioned. A partition drops traffic silently, like an unplugged cable,
+//! instead of refusing connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 use super::super::dial::{Dial, DialError, Dialing, Socket, TcpDial};
 use crate::store::NodeId;
 
-/// Who is cut off, and who is where.
+/// The set of isolated nodes, and the node id at each address.
 #[derive(Debug)]
 pub(super) struct Board {
     isolated: watch::Sender<BTreeSet<NodeId>>,
@@ -45,7 +46,7 @@ impl Board {
     }
 }
 
-/// One node's way out.
+/// One node's dialer on the test network.
 #[derive(Clone, Debug)]
 pub(super) struct CutDial {
     pub(super) from: NodeId,
@@ -70,7 +71,8 @@ impl Dial for CutDial {
     }
 }
 
-/// While it is cut nothing arrives and what is sent is lost; once healed it breaks, since bytes are missing.
+/// A connection that drops all traffic during a partition. It is reset when the partition heals, because
+/// bytes were lost.
 struct Cable {
     socket: Box<dyn Socket>,
     ends: [NodeId; 2],

@@ -1,4 +1,4 @@
-//! What is no message of a JobTracker gets an answer or a closed connection, and the node lives.
+//! Tests that invalid peer traffic gets an error or a closed connection, and that the node keeps working.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -19,7 +19,7 @@ pub(super) fn from_a_peer<T>(to: &TestNode, message: T) -> Request<T> {
 
 pub(super) async fn client(to: &TestNode) -> PeerServiceClient<tonic::transport::Channel> {
     let address = format!("http://{}", to.member.node.peer_addr);
-    PeerServiceClient::connect(address).await.expect("it listens")
+    PeerServiceClient::connect(address).await.expect("failed to connect")
 }
 
 #[test]
@@ -27,11 +27,11 @@ fn a_connection_that_sends_garbage_is_closed() {
     story(async {
         let cluster = Cluster::start(1, RaftConfig::default()).await;
         let mut socket =
-            TcpStream::connect(&cluster.nodes[0].member.node.peer_addr).await.expect("it listens");
-        socket.write_all(&[0xff; 4_096]).await.expect("it reads");
+            TcpStream::connect(&cluster.nodes[0].member.node.peer_addr).await.expect("failed to connect");
+        socket.write_all(&[0xff; 4_096]).await.expect("failed to send the garbage");
         let mut answer = Vec::new();
         let closed = tokio::time::timeout(PATIENCE, socket.read_to_end(&mut answer)).await;
-        assert!(closed.is_ok(), "the connection stays open");
+        assert!(closed.is_ok(), "the node must close the connection");
         cluster.apply("it lives").await;
     });
 }
@@ -44,8 +44,8 @@ fn an_append_stream_ends_at_its_first_bad_message_with_the_reason() {
         let bad = pb::AppendRequest { vote: None, ..pb::AppendRequest::default() };
         let messages = [pb::StreamAppendRequest { append: Some(bad) }];
         let opened = client(node).await.stream_append(from_a_peer(node, tokio_stream::iter(messages))).await;
-        let mut answers = opened.expect("the stream opens").into_inner();
-        let refused = answers.message().await.expect_err("no answer to what is no append");
+        let mut answers = opened.expect("the stream must open").into_inner();
+        let refused = answers.message().await.expect_err("an invalid append must be rejected");
         assert_eq!((refused.code(), refused.message()), (Code::InvalidArgument, "a vote is missing"));
         cluster.apply("it lives").await;
     });
@@ -69,10 +69,10 @@ fn a_snapshot_that_breaks_off_is_not_installed() {
         let parts = [Part::Header(header), Part::File(file), Part::Data(bytes::Bytes::from_static(b"half"))];
         let parts = parts.map(|part| pb::InstallSnapshotRequest { part: Some(part) });
         let refused = client(node).await.install_snapshot(from_a_peer(node, tokio_stream::iter(parts))).await;
-        let refused = refused.expect_err("it has no end");
+        let refused = refused.expect_err("an incomplete snapshot must be rejected");
         assert_eq!(
             (refused.code(), refused.message()),
-            (Code::DataLoss, "the snapshot ends without its end")
+            (Code::DataLoss, "the snapshot stream ended before its end marker")
         );
         cluster.apply("it lives").await;
     });
@@ -92,7 +92,7 @@ fn a_call_for_another_node_or_cluster_changes_nothing() {
         for (cluster_id, to) in [("test-cluster", node.id() + 1), ("other", node.id())] {
             let mut request = Request::new(pb::VoteRequest { candidacy: Some(candidacy) });
             Envelope { cluster: cluster_id.into(), from: 42, to }.write(request.metadata_mut());
-            let refused = client(node).await.vote(request).await.expect_err("not for this node");
+            let refused = client(node).await.vote(request).await.expect_err("a misaddressed request must be rejected");
             assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
         }
         assert_eq!(node.node.metrics().term, term);

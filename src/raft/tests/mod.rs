@@ -1,7 +1,7 @@
-//! Real nodes on real storage over loopback: what consensus promises, seen from its facade.
+//! Tests Raft's guarantees through `RaftNode`, with real nodes on real storage over loopback.
 //!
-//! `cluster` starts, kills and restarts nodes, `cut` severs them from each other. Each node has a runtime of its own, so
-//! that killing it drops its sockets as the end of a process would.
+//! `cluster` starts, kills and restarts nodes, and `partition` isolates them from each other. Each node has
+//! its own runtime, so that killing it closes its sockets as a process exit would.
 
 mod cluster;
 mod cut;

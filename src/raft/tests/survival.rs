@@ -1,4 +1,4 @@
-//! Leaders that die, leave or are cut off.
+//! Tests replication, and failover after a leader crashes, stops or is partitioned.
 
 use std::time::{Duration, Instant};
 
@@ -22,18 +22,18 @@ fn three_nodes_apply_the_same_whoever_is_asked() {
         for (at, asked) in cluster.nodes.iter().enumerate() {
             let name = format!("client-{at}");
             let replies = if at == leader {
-                let applied = asked.node.propose(entry(asked, &name)).await.expect("the leader applies");
+                let applied = asked.node.propose(entry(asked, &name)).await.expect("the leader must apply the entry");
                 last = applied.index;
                 applied.replies
             } else {
-                let told = asked.node.propose(entry(asked, &name)).await.expect_err("a follower refuses");
+                let told = asked.node.propose(entry(asked, &name)).await.expect_err("a follower must reject a proposal");
                 let known = Some(cluster.nodes[leader].member.clone());
                 assert_eq!(told, ProposeError::NotLeader { leader: known });
                 let forwarded = asked
                     .node
                     .forward(&RequestKey::None, None, &command(&name), PATIENCE)
                     .await
-                    .expect("one hop");
+                    .expect("the command must be forwarded");
                 assert_eq!(forwarded.term, cluster.nodes[leader].node.leadership().borrow().term);
                 last = forwarded.index;
                 vec![forwarded.reply]
@@ -41,7 +41,7 @@ fn three_nodes_apply_the_same_whoever_is_asked() {
             assert!(matches!(replies[..], [Reply::ClientOpened(_)]), "{replies:?}");
         }
         for node in &cluster.nodes {
-            assert!(node.node.linearize(PATIENCE).await.expect("a linearizable read") >= last);
+            assert!(node.node.linearize(PATIENCE).await.expect("the linearizable read must succeed") >= last);
             assert!(node.state.machine().read().applied_index() >= last);
         }
         cluster.agree_at(last).await;
@@ -57,8 +57,8 @@ fn many_proposals_in_flight_are_applied_in_their_order() {
             (0..200).map(|n| leader.node.propose(entry(leader, &format!("c{n}")))).collect();
         let mut last = 0;
         for applied in futures_util::future::join_all(proposed).await {
-            let index = applied.expect("applied").index;
-            assert!(index > last, "{index} after {last}");
+            let index = applied.expect("the entry must be applied").index;
+            assert!(index > last, "index {index} must be greater than {last}");
             last = index;
         }
         cluster.agree_at(last).await;
@@ -73,12 +73,12 @@ fn concurrent_reads_share_confirmations_and_see_what_was_written() {
         let written = cluster.apply("writer").await;
         let reads = (0..1_000).map(|_| leader.node.read_index());
         for index in futures_util::future::join_all(reads).await {
-            assert!(index.expect("a majority confirms") >= written);
+            assert!(index.expect("a majority must confirm the leader") >= written);
         }
     });
 }
 
-/// Kills the leader's process again and again and measures until the next acknowledged write.
+/// Kills the leader repeatedly, and measures the time until the next acknowledged write.
 #[test]
 fn a_survivor_takes_over_from_a_dead_leader_within_milliseconds() {
     const ROUNDS: u32 = 20;
@@ -101,11 +101,12 @@ fn a_survivor_takes_over_from_a_dead_leader_within_milliseconds() {
         let (median, longest) = (gaps[gaps.len() / 2], gaps[gaps.len() - 1]);
         eprintln!("from kill to the next applied write, {ROUNDS} rounds: p50 {median:?}, max {longest:?}");
         let timers = Duration::from(RaftConfig::default().election_timeout_min);
-        assert!(median < timers, "the timers decided: p50 {median:?}");
+        assert!(median < timers, "failover must be faster than the election timeout: p50 {median:?}");
     });
 }
 
-/// Followers' logs differ when a busy leader dies; whoever has the longer one takes over.
+/// The followers' logs differ when a busy leader crashes, and the follower with the longer log must take
+/// over.
 #[test]
 fn under_load_nothing_acknowledged_is_lost_and_a_survivor_still_takes_over() {
     const ROUNDS: usize = 8;
@@ -138,7 +139,7 @@ fn under_load_nothing_acknowledged_is_lost_and_a_survivor_still_takes_over() {
         for node in &cluster.nodes {
             let machine = node.state.machine().read();
             let lost = clients.iter().filter(|client| matches!(machine.tables().get(client), Ok(None)));
-            assert_eq!(lost.count(), 0, "of {} acknowledged", clients.len());
+            assert_eq!(lost.count(), 0, "entries were lost out of {} acknowledged", clients.len());
         }
         gaps.sort_unstable();
         eprintln!("under load, {ROUNDS} rounds: p50 {:?}, max {:?}", gaps[ROUNDS / 2], gaps[ROUNDS - 1]);
@@ -170,10 +171,10 @@ fn a_leader_that_stops_hands_over_first() {
         stops.node.shutdown().await;
         cluster.apply("after").await;
         let gap = start.elapsed();
-        eprintln!("from the wish to stop to the next applied write: {gap:?}");
+        eprintln!("from the shutdown request to the next applied write: {gap:?}");
         assert!(
             gap < Duration::from(RaftConfig::default().election_timeout_min),
-            "the timers decided: {gap:?}"
+            "the transfer must be faster than the election timeout: {gap:?}"
         );
         stops.stop_gracefully().await;
     });
@@ -186,12 +187,12 @@ fn who_appends_to_a_node_that_has_stopped_is_told() {
         let node = &cluster.nodes[0];
         let nothing = || from_a_peer(node, tokio_stream::pending::<pb::StreamAppendRequest>());
         let mut client = client(node).await;
-        let mut answers = client.stream_append(nothing()).await.expect("it takes appends").into_inner();
+        let mut answers = client.stream_append(nothing()).await.expect("the stream must open").into_inner();
         node.node.shutdown().await;
-        let ended = tokio::time::timeout(PATIENCE, answers.message()).await.expect("the answers end");
-        assert_eq!(ended.expect_err("with the reason").code(), tonic::Code::Aborted);
+        let ended = tokio::time::timeout(PATIENCE, answers.message()).await.expect("the stream must end");
+        assert_eq!(ended.expect_err("the stream must end with an error").code(), tonic::Code::Aborted);
         let refused = client.stream_append(nothing()).await;
-        assert_eq!(refused.expect_err("it takes no more").code(), tonic::Code::Aborted);
+        assert_eq!(refused.expect_err("a stopped node must reject new streams").code(), tonic::Code::Aborted);
     });
 }
 
@@ -201,11 +202,11 @@ fn leadership_goes_where_it_is_sent() {
         let cluster = Cluster::start(3, RaftConfig::default()).await;
         let leader = cluster.leader().await;
         let to = cluster.nodes[(leader + 1) % 3].id();
-        cluster.nodes[leader].node.transfer_leader(to).await.expect("the other takes over");
+        cluster.nodes[leader].node.transfer_leader(to).await.expect("the transfer must succeed");
         let next = cluster.leader_among(|id| id == to).await;
         assert_eq!(cluster.nodes[next].node.metrics().role, Role::Leader);
         let refused = cluster.nodes[leader].node.transfer_leader(to).await;
-        assert!(refused.is_err(), "who does not lead has nothing to give");
+        assert!(refused.is_err(), "a former leader must reject a transfer");
     });
 }
 
@@ -223,10 +224,10 @@ fn a_leader_that_is_cut_off_decides_nothing_and_the_others_carry_on() {
         let new = &cluster.nodes[cluster.leader_among(|id| id != old.id()).await];
         assert!(
             start.elapsed() > Duration::from(RaftConfig::default().election_timeout_min),
-            "silence proves nothing"
+            "a partition must not trigger fast failover"
         );
-        let written = new.node.propose(entry(new, "kept")).await.expect("the majority decides").index;
-        let silence = old.node.quorum_silence().expect("it still believes that it leads");
+        let written = new.node.propose(entry(new, "kept")).await.expect("the majority must commit the entry").index;
+        let silence = old.node.quorum_silence().expect("the old leader still considers itself the leader");
         assert!(silence > Duration::from(RaftConfig::default().election_timeout_min), "{silence:?}");
         let refused = old.node.propose(entry(old, "refused")).await;
         assert_eq!(refused.map(|applied| applied.index), Err(ProposeError::NotLeader { leader: None }));
