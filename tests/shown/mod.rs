@@ -1,42 +1,55 @@
-//! What users are shown is run: the examples of every verb, which come from the command line's own definitions, and the
-//! shell blocks of the README and the pages. In order and as typed, but for ports, paths and ids; each has to end well.
+//! Runs every documented command: the examples in each subcommand's `--help`, and the shell blocks of the
+//! README and the manual.
+//!
+//! Commands run in order and as written, except that ports, paths and ids are replaced. Each one must succeed
+//! and print the output that its page shows.
 
 mod examples;
-mod machines;
 mod pages;
 mod rules;
-mod stage;
+mod sandbox;
+mod three_nodes;
+mod walkthrough;
 
-use stage::Stage;
+use sandbox::Sandbox;
 
 #[test]
-fn the_examples_of_every_verb_work_as_they_are_typed() {
-    let mut stage = Stage::start();
-    let mut wrong = Vec::new();
-    for (verb, lines) in examples::all() {
-        assert!(!lines.is_empty(), "raftsman {verb} has no `Example:` in its help");
-        wrong.extend(lines.iter().filter_map(|line| stage.run(line).err()));
+fn help_examples_run_as_written() {
+    let mut sandbox = Sandbox::start();
+    let mut failures = Vec::new();
+    for (subcommand, lines) in examples::all() {
+        assert!(!lines.is_empty(), "raftsman {subcommand} has no `Example:` in its help");
+        failures.extend(lines.iter().filter_map(|line| sandbox.run(line).err()));
     }
-    assert!(wrong.is_empty(), "{} examples do not work:\n\n{}", wrong.len(), wrong.join("\n\n"));
+    assert!(failures.is_empty(), "{} examples failed:\n\n{}", failures.len(), failures.join("\n\n"));
 }
 
 #[test]
-fn the_commands_of_the_pages_work_and_print_what_is_said() {
-    let mut stage = Stage::start();
-    let mut wrong = Vec::new();
-    for shown in pages::commands() {
-        let told = stage.run(&shown.line);
-        let told = told.and_then(|printed| pages::compare(&shown, &printed));
-        wrong.extend(told.err().map(|problem| format!("{}: {problem}", shown.page)));
+fn manual_commands_run_and_print_the_documented_output() {
+    let mut sandbox = Sandbox::start();
+    let mut failures = Vec::new();
+    for command in pages::commands() {
+        let result = sandbox.run(&command.text).and_then(|output| pages::compare(&command, &output));
+        failures.extend(result.err().map(|problem| format!("{}: {problem}", command.page)));
     }
-    assert!(wrong.is_empty(), "{} commands do not work:\n\n{}", wrong.len(), wrong.join("\n\n"));
+    assert!(failures.is_empty(), "{} commands failed:\n\n{}", failures.len(), failures.join("\n\n"));
 }
 
-/// The README's block for three machines: each is a process here, and its addresses are ports.
 #[test]
-fn three_nodes_become_a_cluster_as_the_readme_says() {
-    let lines = pages::three_nodes();
-    let [start, rest @ ..] = lines.as_slice() else { panic!("the README starts three nodes") };
-    let status = machines::three_machines(start, rest);
+fn tutorial_and_other_walkthroughs_run_from_start_to_end() {
+    let walkthroughs = pages::walkthroughs();
+    let has_tutorial = walkthroughs.iter().flatten().any(|step| step.page.ends_with("tutorial.md"));
+    assert!(has_tutorial, "the tutorial must contain the line `{}`", pages::DEV_IN_BACKGROUND);
+    let failures: Vec<String> =
+        walkthroughs.iter().filter_map(|steps| walkthrough::run(steps).err()).collect();
+    assert!(failures.is_empty(), "{} walkthroughs failed:\n\n{}", failures.len(), failures.join("\n\n"));
+}
+
+/// Runs the README's block for three hosts, with a local process and a pair of ports in place of each host.
+#[test]
+fn readme_commands_form_a_three_node_cluster() {
+    let lines = pages::three_node_commands();
+    let [start, rest @ ..] = lines.as_slice() else { panic!("the README's three-node block is empty") };
+    let status = three_nodes::run(start, rest);
     assert!((1..=3).all(|number| status.contains(&format!("\nn{number} "))), "{status}");
 }

@@ -1,8 +1,8 @@
-//! What a stage has to know of single commands: what must be there before, which go on until they are stopped, and which
-//! cannot run on one machine, with the reason. Each is found by how the command begins.
+//! Special handling for individual commands: their setup, whether they run until interrupted, their expected
+//! exit codes, and why a few cannot run in a test. Each rule matches a prefix of the command.
 
-/// What a user would have made before, in the same shell.
-const BEFORE: &[(&str, &str)] = &[
+/// Setup commands that create the files or jobs that a documented command assumes.
+const SETUP: &[(&str, &str)] = &[
     ("raftsman jobtracker --config", "raftsman config init > /etc/raftsman/raftsman.toml"),
     ("raftsman job submit order.ship -g trade --payload-file", r#"echo '{"order_id":1}' > order.json"#),
     ("raftsman job resume --task-id", "raftsman job suspend --task-id nightly -g reports"),
@@ -24,22 +24,23 @@ const BEFORE: &[(&str, &str)] = &[
 const STOPPED_NODE: &str = "rm -rf /var/lib/raftsman; raftsman snapshot save raftsman.snapshot && \
                             raftsman snapshot restore raftsman.snapshot --data-dir /var/lib/raftsman";
 
-/// A password in a file.
+/// Writes a password to a file.
 const SECRET: &str = "mkdir -p /etc/reports && echo geheim > /etc/reports/db-password";
 
-/// A group is known by its jobs, and may be deleted when they are forgotten.
+/// Creates an empty node group. A submit creates the group, which can be deleted once its jobs are purged.
 const EMPTY_GROUP: &str = "raftsman job delete $(raftsman job submit sh -g old-orders --in 1h -o id) && \
                            until raftsman group list -g old-orders -o json | grep '\"finished\": 0'; do sleep 0.05; done";
-/// One job that waits in a FailStore.
-const SAVE: &str = "raftsman job submit sh --payload true --fail-store /var/lib/shop/failstore --addr NOBODY --patience 100ms; \
-                    [ $? = 9 ]";
-/// One that the cluster refused.
+/// Saves one job in a FailStore.
+const SAVE: &str = "raftsman job submit sh --payload true --fail-store /var/lib/shop/failstore --addr UNUSED_ADDRESS \
+                    --request-timeout 100ms; [ $? = 9 ]";
+/// Creates a FailStore with one dead letter: a job that the cluster rejected.
 const DEAD: &str = "mv /var/lib/shop/failstore /var/lib/shop/$RANDOM; \
-                    raftsman job submit sh --retries -1 --fail-store /var/lib/shop/failstore --addr NOBODY --patience 100ms; \
+                    raftsman job submit sh --retries -1 --fail-store /var/lib/shop/failstore --addr UNUSED_ADDRESS \
+                    --request-timeout 100ms; \
                     raftsman fail-store replay /var/lib/shop/failstore; [ $? = 6 ]";
 
-/// What goes on until it is stopped.
-const GOES_ON: &[&str] = &[
+/// Commands that run until they are interrupted.
+const LONG_RUNNING: &[&str] = &[
     "raftsman dev",
     "raftsman jobtracker",
     "raftsman tasktracker run",
@@ -47,56 +48,57 @@ const GOES_ON: &[&str] = &[
     "curl -N",
 ];
 
-/// What makes one of them end, or another go on.
-const ENDS: &[&str] = &["--once", "--count"];
-const FOLLOWS: &[&str] = &["-f", "--follow"];
+/// Flags that make a long-running command exit by itself.
+const EXIT_FLAGS: &[&str] = &["--once", "--count"];
+/// Flags that make any command run until it is interrupted.
+const FOLLOW_FLAGS: &[&str] = &["-f", "--follow"];
 
-/// Why a command is not run: the only ones that the pages show and no test runs as they are typed.
-const NOT_HERE: &[(&str, &str)] = &[
+/// The only documented commands that are not run as written, each with the reason.
+const SKIPPED: &[(&str, &str)] = &[
     ("make ", "builds the program that this test runs"),
-    ("sudo", "changes the machine that it runs on"),
-    ("raftsman alarm test mail", "needs a mail server; the tests of alarms bring one"),
-    ("RAFTSMAN_SEED", "runs the simulation, for minutes"),
-    ("T=lts_", "needs the database of LTS"),
-    ("mysql ", "needs the database of LTS"),
+    ("sudo", "modifies the host"),
+    ("raftsman alarm test mail", "needs a mail server; the alarm tests provide one"),
+    ("RAFTSMAN_SEED", "runs the simulation, which takes minutes"),
+    ("T=lts_", "needs an LTS database"),
+    ("mysql ", "needs an LTS database"),
     ("grpcurl ", "needs a program that no test installs"),
-    ("cargo install", "builds the program anew; `make test-git` does that"),
-    ("FAILPOINTS=", "needs a build that has places to fail"),
-    ("raftsman auth recover", "needs a cluster that asks who calls; a test of the JobTrackers recovers one"),
+    ("cargo ", "rebuilds the program; `make test-git` covers `cargo install`"),
+    ("FAILPOINTS=", "needs a build with failpoints"),
+    ("raftsman auth recover", "needs a cluster with authentication; a server test covers it"),
 ];
-const _: () = assert!(NOT_HERE.len() <= 10, "what is shown should run: show something else");
+const _: () = assert!(SKIPPED.len() <= 10, "too many skipped commands; document commands that can run");
 
-/// Exit codes other than 0 that are right.
-const EXITS: &[(&str, i32)] = &[
-    // Some rows of the sample cannot be imported, each for another reason.
+/// Expected exit codes of the commands that do not always exit with 0.
+const EXIT_CODES: &[(&str, i32)] = &[
+    // The samples deliberately contain rows that cannot be imported.
     ("raftsman import lts examples/", 1),
     ("raftsman import xxl-job", 1),
     ("raftsman import dkron", 1),
-    // There is no such token.
+    // The example's token does not exist.
     ("raftsman auth revoke", 3),
-    // What other examples leave behind may be wrong: a job for which there is no TaskTracker.
+    // `doctor` may report a leftover of another example, such as a job without a TaskTracker.
     ("raftsman doctor", 8),
     ("raftsman doctor", 0),
 ];
 
 fn find<T: Copy>(table: &[(&str, T)], line: &str) -> Option<T> {
-    table.iter().find(|(begins, _)| line.starts_with(begins)).map(|(_, value)| *value)
+    table.iter().find(|(prefix, _)| line.starts_with(prefix)).map(|(_, value)| *value)
 }
 
-pub(super) fn before(line: &str) -> Option<&'static str> {
-    find(BEFORE, line)
+pub(super) fn setup(line: &str) -> Option<&'static str> {
+    find(SETUP, line)
 }
 
-pub(super) fn not_here(line: &str) -> Option<&'static str> {
-    find(NOT_HERE, line)
+pub(super) fn skip_reason(line: &str) -> Option<&'static str> {
+    find(SKIPPED, line)
 }
 
-pub(super) fn ends_well(line: &str, code: Option<i32>) -> bool {
-    let mut right = EXITS.iter().filter(|(begins, _)| line.starts_with(begins)).peekable();
-    if right.peek().is_none() { code == Some(0) } else { right.any(|(_, right)| code == Some(*right)) }
+pub(super) fn is_expected_exit(line: &str, code: Option<i32>) -> bool {
+    let mut rules = EXIT_CODES.iter().filter(|(prefix, _)| line.starts_with(prefix)).peekable();
+    if rules.peek().is_none() { code == Some(0) } else { rules.any(|(_, expected)| code == Some(*expected)) }
 }
 
-pub(super) fn goes_on(line: &str) -> bool {
+pub(super) fn is_long_running(line: &str) -> bool {
     let has = |flags: &[&str]| line.split_whitespace().any(|word| flags.contains(&word));
-    has(FOLLOWS) || (GOES_ON.iter().any(|begins| line.starts_with(begins)) && !has(ENDS))
+    has(FOLLOW_FLAGS) || (LONG_RUNNING.iter().any(|prefix| line.starts_with(prefix)) && !has(EXIT_FLAGS))
 }

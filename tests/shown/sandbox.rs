@@ -1,0 +1,349 @@
+//! The environment in which documented commands run: a cluster of three JobTrackers, the TaskTrackers and jobs
+//! that the examples refer to, and a temporary directory in place of the host's file system.
+
+#![expect(clippy::disallowed_methods, reason = "the child processes run on the real clock")]
+
+use std::fs::{self, File};
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tempfile::TempDir;
+
+use super::rules;
+use crate::{Dev, RAFTSMAN, interrupt, nobody, raftsman};
+
+/// The time limit for a command that exits by itself. It allows for a heavily loaded host.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+/// A long-running command that prints nothing for this long is assumed to have started.
+const STARTUP_SILENCE_MAX: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The maximum number of attempts for a command that times out.
+const ATTEMPTS_MAX: usize = 5;
+
+/// Allows one sandbox or walkthrough at a time, because each runs three JobTrackers and several TaskTrackers.
+static HOST_LOCK: Mutex<()> = Mutex::new(());
+
+/// The TaskTrackers that the examples refer to, with their node groups.
+const TASKTRACKERS: [(&str, &str); 3] = [("w1", "trade"), ("w3", "trade"), ("w2", "reports")];
+
+/// Exported LTS tables whose rows can all be imported.
+const LTS_TABLES: [(&str, &str); 2] = [
+    (
+        "export/lts_cron_job_queue.csv",
+        "job_id,task_id,task_tracker_node_group,cron_expression\nj1,settle,trade,0 30 1 * * ?\n",
+    ),
+    (
+        "lts_wjq_trade.tsv",
+        "job_id\ttask_id\ttask_tracker_node_group\ttrigger_time\nj2\tpay-1\ttrade\t4070908800000\n",
+    ),
+];
+
+/// Submits a job that works with every subcommand. Its fourth run is executing, and the other runs have
+/// finished and produced feedback. The fourth run finishes when the file `end` exists, or after ten seconds, so
+/// that it does not outlive the sandbox for long.
+const JOB: &str = r#"job submit sh --every 100ms --count 4 --allow-overlap --feedback shop -o id --payload 'case $RAFTSMAN_RUN_ID in
+    */3) for i in $(seq 200); do [ -e END ] && break; sleep 0.05; done;; esac'"#;
+
+pub(super) struct Sandbox {
+    _host_lock: MutexGuard<'static, ()>,
+    _dev: Dev,
+    /// The working directory. Absolute paths in commands are moved below it.
+    home: TempDir,
+    /// Client addresses of n1, n2 and n3.
+    nodes: Vec<String>,
+    tasktrackers: Vec<(usize, Child)>,
+    /// The process and peer address of n4, which some examples add to the cluster.
+    fourth: Option<(Child, String)>,
+}
+
+impl Drop for Sandbox {
+    fn drop(&mut self) {
+        let fourth = self.fourth.iter_mut().map(|(process, _)| process);
+        for process in self.tasktrackers.iter_mut().map(|(_, process)| process).chain(fourth) {
+            // The process may have exited already.
+            let _gone = process.kill();
+            let _reaped = process.wait();
+        }
+    }
+}
+
+impl Sandbox {
+    pub(super) fn start() -> Sandbox {
+        let host_lock = lock_host();
+        let dev = Dev::start_with(&["--nodes", "3"]);
+        let home = tempfile::tempdir().expect("a temporary directory");
+        for directory in ["bin", "etc/raftsman", "etc/bash_completion.d", "var/lib", "tmp", "export"] {
+            fs::create_dir_all(home.path().join(directory)).expect("the sandbox is writable");
+        }
+        std::os::unix::fs::symlink(RAFTSMAN, home.path().join("bin/raftsman"))
+            .expect("the sandbox is writable");
+        let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples");
+        std::os::unix::fs::symlink(&examples, home.path().join("examples")).expect("the sandbox is writable");
+        for (name, rows) in LTS_TABLES {
+            fs::write(home.path().join(name), rows).expect("the sandbox is writable");
+        }
+        let nodes = dev.addresses.clone();
+        let mut sandbox =
+            Sandbox { _host_lock: host_lock, _dev: dev, home, nodes, tasktrackers: Vec::new(), fourth: None };
+        sandbox.start_missing_tasktrackers();
+        // This job's runs produce the feedback that the examples list.
+        sandbox.submit_job();
+        sandbox
+    }
+
+    /// Runs a command in a shell and returns its output.
+    ///
+    /// # Errors
+    /// The command, its exit status and its output, if it failed.
+    pub(super) fn run(&mut self, line: &str) -> Result<String, String> {
+        if rules::skip_reason(line).is_some() {
+            return Ok(String::new());
+        }
+        self.start_missing_tasktrackers();
+        if line.contains("--task-id") && !line.contains("job submit") {
+            self.submit_named_jobs();
+        }
+        if let Some(setup) = rules::setup(line) {
+            let setup = self.localize(setup);
+            self.run_with_retries(&setup, &format!("setup for {line}"))?;
+        }
+        let localized = self.localize(line);
+        let end = self.home.path().join("end");
+        if line.contains("job wait") {
+            File::create(&end).expect("the sandbox is writable");
+        }
+        let result = if rules::is_long_running(line) {
+            self.run_and_interrupt(&localized, line)
+        } else {
+            self.run_with_retries(&localized, line)
+        };
+        let _none = fs::remove_file(end);
+        result
+    }
+
+    fn run_with_retries(&self, localized: &str, line: &str) -> Result<String, String> {
+        let mut result = self.run_once(localized, line);
+        // Exit code 4 is a timeout, which a busy host can cause. A user's script would retry too.
+        for _ in 1..ATTEMPTS_MAX {
+            if !matches!(&result, Err(problem) if problem.contains("exit status: 4\n")) {
+                break;
+            }
+            result = self.run_once(localized, line);
+        }
+        result
+    }
+
+    fn run_once(&self, localized: &str, line: &str) -> Result<String, String> {
+        let (mut process, log) = self.shell(localized);
+        let status = wait_for_exit(&mut process, COMMAND_TIMEOUT).ok_or_else(|| {
+            let _gone = process.kill();
+            format!("$ {line}\n  did not exit; if that is intended, add it to LONG_RUNNING\n{}", read_log(&log))
+        })?;
+        let printed = read_log(&log);
+        if rules::is_expected_exit(line, status.code()) {
+            Ok(printed)
+        } else {
+            Err(format!("$ {line}\n  ({localized})\n  {status}\n{printed}"))
+        }
+    }
+
+    /// Checks that a long-running command starts, and that it exits on Ctrl-C.
+    fn run_and_interrupt(&self, localized: &str, line: &str) -> Result<String, String> {
+        let (mut process, log) = self.shell(&format!("exec {localized}"));
+        let start = Instant::now();
+        while read_log(&log).is_empty() && start.elapsed() < STARTUP_SILENCE_MAX {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        if process.try_wait().expect("the process was started").is_none() {
+            interrupt(&process);
+        }
+        let status = wait_for_exit(&mut process, COMMAND_TIMEOUT).ok_or_else(|| {
+            let _gone = process.kill();
+            format!("$ {line}\n  did not exit on Ctrl-C\n{}", read_log(&log))
+        })?;
+        let printed = read_log(&log);
+        let interrupted = status.code() == Some(130) || status.signal() == Some(2);
+        let succeeded = (status.success() || interrupted) && !printed.contains("error:");
+        if succeeded { Ok(printed) } else { Err(format!("$ {line}\n  ({localized})\n  {status}\n{printed}")) }
+    }
+
+    /// Starts a command in the sandbox's directory. Returns the process and the file that receives its output.
+    fn shell(&self, localized: &str) -> (Child, std::path::PathBuf) {
+        let log = self.home.path().join("printed");
+        let out = File::create(&log).expect("the sandbox is writable");
+        let path =
+            format!("{}/bin:{}", self.home.path().display(), std::env::var("PATH").unwrap_or_default());
+        // Background jobs of a script ignore SIGINT. Reset that, so that Ctrl-C works when the tests run as one.
+        let process = without_raftsman_env(Command::new("env"))
+            .args(["--default-signal=INT", "bash", "-o", "pipefail", "-c", localized])
+            .current_dir(self.home.path())
+            .env("PATH", path)
+            .env("TMPDIR", self.home.path().join("tmp"))
+            .env("RAFTSMAN_ADDR", self.nodes.join(","))
+            .stdin(Stdio::null())
+            .stderr(out.try_clone().expect("a file handle can be duplicated"))
+            .stdout(out)
+            .spawn()
+            .expect("bash is installed");
+        (process, log)
+    }
+
+    /// Replaces the ports, paths and ids in a command with those of the sandbox.
+    fn localize(&mut self, line: &str) -> String {
+        let mut line = line.replace("UNUSED_ADDRESS", &nobody());
+        // `/tmp/` must come first, because the sandbox itself may be below it.
+        for directory in ["/tmp/", "/var/lib/", "/etc/"] {
+            line = line.replace(directory, &format!("{}{directory}", self.home.path().display()));
+        }
+        if line.starts_with("raftsman dev") {
+            return line.replacen("raftsman dev", "raftsman dev --port 0", 1);
+        }
+        if line.starts_with("raftsman jobtracker") {
+            let peers = [nobody(), nobody(), nobody()].join(",");
+            let data = self.home.path().join("tmp/node");
+            let listen = "--listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0";
+            let data = if line.contains("--data-dir") {
+                String::new()
+            } else {
+                format!("--data-dir {}", data.display())
+            };
+            return format!("{} {listen} {data}", line.replace("n1:5871,n2:5871,n3:5871", &peers));
+        }
+        for (index, address) in self.nodes.iter().enumerate() {
+            line = line.replace(&format!("n{}:5870", index + 1), address);
+        }
+        if line.contains("n4:5871") {
+            line = line.replace("n4:5871", &self.fourth_node_address());
+        }
+        if line.contains("fail-store") {
+            return line;
+        }
+        let words: Vec<&str> = line.split(' ').collect();
+        let mut jobs: Vec<(&str, String)> = Vec::new();
+        for id in words.iter().filter_map(|word| job_id(word)) {
+            if !jobs.iter().any(|(known, _)| *known == id) {
+                jobs.push((id, self.submit_job()));
+            }
+        }
+        jobs.iter().fold(line.clone(), |line, (id, job)| line.replace(id, job))
+    }
+
+    /// Submits [`JOB`], waits until its run 3 is executing, and returns the job id.
+    fn submit_job(&self) -> String {
+        let end = self.home.path().join("end").display().to_string();
+        let submit = format!("raftsman {}", JOB.replace("END", &end));
+        let id = self.run_with_retries(&submit, JOB).expect("the job is accepted").trim().to_owned();
+        let list = format!("raftsman job list --queue executing --id {id} -o id");
+        self.wait_for_output(&list, &format!("{id}/3"));
+        id
+    }
+
+    /// Repeats a command until its output contains `text`.
+    fn wait_for_output(&self, command: &str, text: &str) {
+        let start = Instant::now();
+        loop {
+            let printed = self.run_with_retries(command, command).expect("the query succeeds");
+            if printed.contains(text) {
+                return;
+            }
+            assert!(start.elapsed() < COMMAND_TIMEOUT, "`{command}` never printed {text}:\n{printed}");
+        }
+    }
+
+    /// Submits the jobs that the examples refer to by task id. Jobs that are still active are not changed.
+    fn submit_named_jobs(&self) {
+        let submit =
+            |task: &str, more: &str| format!("raftsman job submit sh --payload true --task-id {task} {more}");
+        let lines = [
+            submit("nightly", "-g reports --cron '0 0 2 * * ?'"),
+            submit("nightly", "--cron '0 0 2 * * ?'"),
+            submit("ship-1", "-g trade"),
+        ];
+        self.run_with_retries(&lines.join(" && "), "setup of the named jobs").expect("the jobs are accepted");
+    }
+
+    /// Starts each TaskTracker that is not running, for example because an example drained it with `--exit`.
+    fn start_missing_tasktrackers(&mut self) {
+        self.tasktrackers
+            .retain_mut(|(_, process)| process.try_wait().expect("the process was started").is_none());
+        let missing: Vec<usize> = (0..TASKTRACKERS.len())
+            .filter(|number| !self.tasktrackers.iter().any(|(known, _)| known == number))
+            .collect();
+        for number in missing {
+            let (identity, group) = TASKTRACKERS[number];
+            let line = ["tasktracker", "run", "-g", group, "--runner", "shell", "--script-from-payload"];
+            let process = raftsman(&[&line[..], &["--identity", identity]].concat())
+                .env("RAFTSMAN_ADDR", self.nodes.join(","))
+                .stderr(Stdio::null())
+                .spawn()
+                .expect("the binary is built");
+            self.tasktrackers.push((number, process));
+            self.wait_for_output("raftsman tasktracker list --online -o id", identity);
+        }
+    }
+
+    /// Returns the peer address of n4, a JobTracker that starts outside the cluster.
+    fn fourth_node_address(&mut self) -> String {
+        if let Some((_, address)) = &self.fourth {
+            return address.clone();
+        }
+        let (peer, data) = (nobody(), self.home.path().join("n4").display().to_string());
+        let line = ["jobtracker", "--node-name", "n4", "--data-dir", &data, "--listen-client", "127.0.0.1:0"];
+        let log = self.home.path().join("n4.log");
+        let process = raftsman(&[&line[..], &["--listen-peer", &peer]].concat())
+            .stderr(File::create(&log).expect("the sandbox is writable"))
+            .spawn()
+            .expect("the binary is built");
+        self.fourth = Some((process, peer.clone()));
+        wait_until_started(&log);
+        peer
+    }
+}
+
+/// Returns the job id in a word such as `42.0` or `42.0/3`.
+fn job_id(word: &str) -> Option<&str> {
+    let job = word.split('/').next()?;
+    let (index, ordinal) = job.split_once('.')?;
+    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    (digits(index) && digits(ordinal)).then_some(job)
+}
+
+/// Waits until no other sandbox or walkthrough is running.
+pub(super) fn lock_host() -> MutexGuard<'static, ()> {
+    // The lock guards no data, so a failed test that poisoned it does no harm.
+    HOST_LOCK.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Removes the `RAFTSMAN_*` variables that the command would inherit from the test.
+pub(super) fn without_raftsman_env(mut command: Command) -> Command {
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("RAFTSMAN_")) {
+        command.env_remove(name);
+    }
+    command
+}
+
+pub(super) fn read_log(log: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(log).unwrap_or_default()).into_owned()
+}
+
+pub(super) fn wait_for_exit(process: &mut Child, timeout: Duration) -> Option<std::process::ExitStatus> {
+    let start = Instant::now();
+    while start.elapsed() < timeout {
+        if let Some(status) = process.try_wait().expect("the process was started") {
+            return Some(status);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    None
+}
+
+pub(super) fn wait_until_started(log: &Path) {
+    let start = Instant::now();
+    while !read_log(log).contains("started") {
+        assert!(start.elapsed() < COMMAND_TIMEOUT, "a JobTracker did not start:\n{}", read_log(log));
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
