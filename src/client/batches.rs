@@ -1,14 +1,16 @@
 //! One batch of jobs on its way to the cluster: sent under a key of its own, or saved when nobody answers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use prost::Message as _;
 
 use super::ClientError;
 use super::caller::Caller;
 use super::counters::Tally;
 use super::fail_store::{Fate, Keeper};
-use super::sequences::{Sequences, mutate};
+use super::sequences::{Sequences, is_busy, mutate, mutate_unless_busy};
 use crate::wire::{Fault, Reason, pb};
 use pb::job_service_client::JobServiceClient;
 
@@ -47,6 +49,49 @@ impl Batches {
         };
         self.count(&answers, count);
         answers
+    }
+
+    /// Submits jobs of any node groups and returns one result per job, in order.
+    ///
+    /// They are sent as one request. If that is rejected with BUSY, each group is retried on its own, so that only the jobs of a
+    /// busy group fail. A FailStore saves the rejected jobs instead, and separates the groups when it replays them.
+    pub(super) async fn submit_mixed(&self, jobs: Vec<pb::Job>) -> Vec<Result<Answer, ClientError>> {
+        let count = jobs.len();
+        if self.keeper.is_some() || jobs.windows(2).all(|two| two[0].node_group == two[1].node_group) {
+            return per_job(self.submit(jobs).await, count);
+        }
+        let call = |via, idempotency| {
+            let request = pb::SubmitRequest { jobs: jobs.clone(), idempotency };
+            async move { JobServiceClient::new(via).submit(request).await }
+        };
+        let (response, _) =
+            mutate_unless_busy(&self.caller, &self.sequences, self.caller.deadline(), call).await;
+        if response.as_ref().is_err_and(is_busy) {
+            return self.submit_by_group(jobs).await;
+        }
+        let answers = response.and_then(|response| each_answer(response, count));
+        let answers =
+            answers.map(|all| all.into_iter().map(|(result, at)| Answer::Committed(result, at)).collect());
+        self.count(&answers, count);
+        per_job(answers, count)
+    }
+
+    async fn submit_by_group(&self, jobs: Vec<pb::Job>) -> Vec<Result<Answer, ClientError>> {
+        let mut groups: BTreeMap<String, (Vec<usize>, Vec<pb::Job>)> = BTreeMap::new();
+        for (index, job) in jobs.into_iter().enumerate() {
+            let (indexes, jobs) = groups.entry(job.node_group.clone()).or_default();
+            indexes.push(index);
+            jobs.push(job);
+        }
+        let mut submits = Vec::new();
+        for (indexes, jobs) in groups.into_values() {
+            submits.push(async move {
+                let results = per_job(self.submit(jobs).await, indexes.len());
+                indexes.into_iter().zip(results).collect::<Vec<_>>()
+            });
+        }
+        let by_index: BTreeMap<usize, _> = join_all(submits).await.into_iter().flatten().collect();
+        by_index.into_values().collect()
     }
 
     async fn send_or_save(&self, jobs: Vec<pb::Job>, keeper: &Keeper) -> Result<Vec<Answer>, ClientError> {
@@ -93,6 +138,14 @@ impl Batches {
         let failed = answers.iter().filter(refused).count();
         Tally::add(&self.tally.submit_failed, failed);
         Tally::add(&self.tally.submit_success, jobs - failed - saved);
+    }
+}
+
+/// The error of a whole batch applies to each of its `count` jobs.
+fn per_job(batch: Result<Vec<Answer>, ClientError>, count: usize) -> Vec<Result<Answer, ClientError>> {
+    match batch {
+        Ok(answers) => answers.into_iter().map(Ok).collect(),
+        Err(error) => vec![Err(error); count],
     }
 }
 

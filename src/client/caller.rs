@@ -90,6 +90,21 @@ impl Caller {
         whom: Whom,
         deadline: Instant,
         gives_up_on: Option<Reason>,
+        call: impl FnMut(Via) -> Calling,
+    ) -> Result<T, ClientError>
+    where
+        Calling: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.call_unless(whom, deadline, |error| gives_up_on.is_some() && error.reason() == gives_up_on, call)
+            .await
+    }
+
+    /// The same, except that `gives_up` decides which retryable errors are returned at once.
+    pub(super) async fn call_unless<T, Calling>(
+        &self,
+        whom: Whom,
+        deadline: Instant,
+        gives_up: impl Fn(&ClientError) -> bool,
         mut call: impl FnMut(Via) -> Calling,
     ) -> Result<T, ClientError>
     where
@@ -110,12 +125,9 @@ impl Caller {
             }
             maybe_done |= fault.certainty == Certainty::Unknown;
             let pause = fault.retry_after.unwrap_or_else(|| backoff.next_delay());
-            if Instant::now() + pause >= deadline || gives_up_on == Some(fault.reason) {
-                return Err(if maybe_done {
-                    ClientError::Unknown(fault)
-                } else {
-                    ClientError::NotDone(fault)
-                });
+            let error = if maybe_done { ClientError::Unknown(fault) } else { ClientError::NotDone(fault) };
+            if Instant::now() + pause >= deadline || gives_up(&error) {
+                return Err(error);
             }
             self.pause(pause).await;
         }

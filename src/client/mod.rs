@@ -147,14 +147,11 @@ impl JobClient {
 
     async fn submit_batch(&self, batch: Vec<pb::Job>) -> Vec<Result<JobHandle, ClientError>> {
         let count = batch.len();
-        let answers = match self.admit(count).await {
-            Ok(()) => self.0.batches.submit(batch).await,
-            Err(error) => Err(error),
-        };
-        match answers {
-            Ok(answers) => answers.into_iter().map(|answer| JobHandle::of(self, answer)).collect(),
-            Err(error) => vec![Err(error); count],
+        if let Err(error) = self.admit(count).await {
+            return vec![Err(error); count];
         }
+        let results = self.0.batches.submit_mixed(batch).await;
+        results.into_iter().map(|result| JobHandle::of(self, result?)).collect()
     }
 
     async fn submit_one(&self, job: Box<pb::Job>) -> Result<JobHandle, ClientError> {

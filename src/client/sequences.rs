@@ -10,8 +10,9 @@ use tokio::time::Instant;
 use tonic::{Response, Status};
 
 use super::ClientError;
-use super::caller::{Caller, Via};
+use super::caller::{Caller, Via, Whom};
 use crate::domain::Identity;
+use crate::link::Backoff;
 use crate::wire::{Reason, pb};
 use pb::job_service_client::JobServiceClient;
 
@@ -104,6 +105,9 @@ impl Ticket {
 
 /// Makes a mutating call with a sequence of its own; opens another client session when the cluster forgot this one.
 /// What the call went under is returned too, if it got so far.
+///
+/// A call that was rejected with BUSY and surely not applied gives up its ticket while it waits. Otherwise it would block other
+/// calls, and they could push its sequence number out of the window that the cluster remembers.
 pub(super) async fn mutate<T, Calling>(
     caller: &Caller,
     sequences: &Sequences,
@@ -114,6 +118,37 @@ where
     Calling: Future<Output = Result<Response<T>, Status>>,
 {
     let deadline = Instant::now() + patience;
+    let mut backoff = Backoff::seeded(fastrand::u64(..));
+    loop {
+        let (result, key) = mutate_unless_busy(caller, sequences, deadline, &call).await;
+        let pause = match &result {
+            Err(ClientError::NotDone(fault)) if fault.reason == Reason::Busy => {
+                fault.retry_after.unwrap_or_else(|| backoff.next_delay())
+            }
+            _ => return (result, key),
+        };
+        if Instant::now() + pause >= deadline {
+            return (result, key);
+        }
+        caller.pause(pause).await;
+    }
+}
+
+/// Whether the cluster rejected a call with BUSY and surely did not apply it.
+pub(super) fn is_busy(error: &ClientError) -> bool {
+    matches!(error, ClientError::NotDone(fault) if fault.reason == Reason::Busy)
+}
+
+/// Like [`mutate`], but returns at once if the error [`is_busy`].
+pub(super) async fn mutate_unless_busy<T, Calling>(
+    caller: &Caller,
+    sequences: &Sequences,
+    deadline: Instant,
+    call: impl Fn(Via, Option<pb::Idempotency>) -> Calling,
+) -> (Result<T, ClientError>, Option<pb::Idempotency>)
+where
+    Calling: Future<Output = Result<Response<T>, Status>>,
+{
     let mut reopens = 0;
     loop {
         let ticket = match sequences.take(caller, deadline).await {
@@ -121,7 +156,8 @@ where
             Err(error) => return (Err(error), None),
         };
         let key = ticket.idempotency();
-        let answer = caller.call(deadline, |via| call(via, Some(key.clone()))).await;
+        let answer =
+            caller.call_unless(Whom::Leader, deadline, is_busy, |via| call(via, Some(key.clone()))).await;
         match answer {
             Err(ClientError::Refused(fault))
                 if fault.reason == Reason::ClientUnknown && reopens < REOPENS_MAX =>

@@ -1,18 +1,24 @@
 //! Submits that come together travel together: whatever waits while earlier batches are under way is the next batch.
 //! Nothing lingers: a submit that comes alone goes alone.
+//!
+//! Each node group has its own queue and its own batches in flight, because the cluster rejects a whole request if one of its
+//! groups is full or rate limited. A queue exists only while it has submits.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use prost::Message as _;
+use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::ClientError;
 use super::batches::{Answer, BATCH_BYTES_MAX, BATCH_JOBS_MAX, Batches};
 use crate::wire::{Fault, Reason, pb};
 
-/// Batches under way: enough to hide the way there and back, few enough that batches become large under load.
+/// Batches in flight per node group: enough to hide the way there and back, few enough that batches become large under load.
 const UNDER_WAY_MAX: usize = 4;
-/// Submits that wait; beyond it callers wait to hand theirs over.
+/// Submits that wait per node group; beyond it callers wait to hand theirs over.
 const WAITING_MAX: usize = 4096;
 
 /// What became of one job.
@@ -22,25 +28,54 @@ type Answered = Result<Answer, ClientError>;
 struct Waiting {
     job: Box<pb::Job>,
     answer: oneshot::Sender<Answered>,
+    /// Keeps the group's queue open until the response has arrived.
+    queue: mpsc::Sender<Waiting>,
 }
 
-/// A handle on the task that sends batches; the task ends with it.
+/// The queue of each node group. An entry is removed after its last submit has completed.
+type Queues = Mutex<BTreeMap<String, mpsc::WeakSender<Waiting>>>;
+
+/// Collects concurrent submits into batches, with one task for each node group that has submits.
 #[derive(Debug)]
-pub(super) struct Submitter(mpsc::Sender<Waiting>);
+pub(super) struct Submitter {
+    queues: Arc<Queues>,
+    batches: Arc<Batches>,
+    runtime: Handle,
+}
 
 impl Submitter {
     pub(super) fn start(batches: Arc<Batches>) -> Submitter {
-        let (sender, waiting) = mpsc::channel(WAITING_MAX);
-        tokio::spawn(gather(waiting, batches));
-        Submitter(sender)
+        Submitter { queues: Arc::default(), batches, runtime: Handle::current() }
     }
 
     pub(super) async fn submit(&self, job: Box<pb::Job>) -> Answered {
         let (answer, answered) = oneshot::channel();
         let gone =
             || ClientError::Unknown(Fault::unknown(Reason::ShuttingDown, "the client's runtime is stopping"));
-        self.0.send(Waiting { job, answer }).await.map_err(|_| gone())?;
+        let queue = self.queue(&job.node_group);
+        queue.send(Waiting { job, answer, queue: queue.clone() }).await.map_err(|_| gone())?;
         answered.await.map_err(|_| gone())?
+    }
+
+    /// Returns the group's queue, and starts one if there is none.
+    fn queue(&self, group: &str) -> mpsc::Sender<Waiting> {
+        let mut queues = self.queues.lock();
+        if let Some(queue) = queues.get(group).and_then(mpsc::WeakSender::upgrade) {
+            return queue;
+        }
+        let (queue, waiting) = mpsc::channel(WAITING_MAX);
+        queues.insert(group.to_owned(), queue.downgrade());
+        let (group, queues, batches) =
+            (group.to_owned(), Arc::clone(&self.queues), Arc::clone(&self.batches));
+        self.runtime.spawn(async move {
+            gather(waiting, batches).await;
+            let mut queues = queues.lock();
+            // A later submit may have replaced the entry already.
+            if queues.get(&group).is_some_and(|queue| queue.strong_count() == 0) {
+                queues.remove(&group);
+            }
+        });
+        queue
     }
 }
 
@@ -70,9 +105,10 @@ fn batch(first: Waiting, waiting: &mut mpsc::Receiver<Waiting>) -> Vec<Waiting> 
 }
 
 async fn send(batch: Vec<Waiting>, batches: &Batches) {
-    let (jobs, answers): (Vec<pb::Job>, Vec<_>) = batch.into_iter().map(|one| (*one.job, one.answer)).unzip();
+    let (jobs, answers): (Vec<pb::Job>, Vec<_>) =
+        batch.into_iter().map(|one| (*one.job, (one.answer, one.queue))).unzip();
     let submitted = batches.submit(jobs).await;
-    for (index, answer) in answers.into_iter().enumerate() {
+    for (index, (answer, _queue)) in answers.into_iter().enumerate() {
         let one = submitted.as_ref().map_err(Clone::clone).map(|all| all[index].clone());
         // Whoever stopped waiting does not want to know.
         let _ = answer.send(one);

@@ -10,6 +10,7 @@ mod any_call;
 mod audit;
 mod bad_input;
 mod browsers;
+mod busy_groups;
 mod certificates;
 mod cluster;
 mod connections;

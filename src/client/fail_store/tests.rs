@@ -290,7 +290,8 @@ async fn a_full_node_group_holds_up_only_its_own_jobs() {
         client.submit_raw("k", "1").node_group(group).task_id(task_id).await.expect("it is accepted or saved")
     };
     // The first two travel in one batch.
-    tokio::join!(submit(&client, "full", "f1"), submit(&client, "free", "a"));
+    let job = |group: &str, task_id: &str| client.submit_raw("k", "1").node_group(group).task_id(task_id);
+    assert!(client.submit_all([job("full", "f1"), job("free", "a")]).await.iter().all(Result::is_ok));
     submit(&client, "full", "f2").await;
     let last = submit(&client, "free", "b").await;
     jobs.0.lock().away = false;
