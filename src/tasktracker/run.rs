@@ -344,10 +344,12 @@ impl Tracker {
         let current = self.stream.as_ref().map(|stream| stream.number);
         match event {
             StreamEvent::Heard(number, message) if Some(number) == current => {
-                if matches!(message, pb::session_response::Message::Welcome(_)) {
+                let is_welcome = matches!(message, pb::session_response::Message::Welcome(_));
+                self.on(Event::Heard(message), acts);
+                // The session rejects a welcome from a lower term, and the next stream would get the same one.
+                if is_welcome && self.session.is_attached() {
                     self.backoff.reset();
                 }
-                self.on(Event::Heard(message), acts);
             }
             StreamEvent::Lost(number, lost) if Some(number) == current => {
                 if let Some(stream) = self.stream.as_ref().filter(|_| lost.connection_lost) {

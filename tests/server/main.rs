@@ -43,6 +43,7 @@ mod probes;
 mod process;
 mod processes;
 mod proxies;
+mod reconnects;
 mod requests;
 mod sdk;
 mod secret_params;

@@ -212,6 +212,11 @@ impl Session {
         [timer, cut_off, phase, lines, drained].into_iter().flatten().min()
     }
 
+    /// Whether the current stream's welcome was accepted.
+    pub(super) fn is_attached(&self) -> bool {
+        self.phase == Phase::Attached
+    }
+
     /// How many executions could begin now.
     fn free_slots(&self) -> u32 {
         let takes_nothing = self.cut_off || self.draining.is_some() || self.paused.is_some();
