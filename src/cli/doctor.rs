@@ -225,7 +225,17 @@ fn of_node(name: &str, metrics: &str) -> Vec<Finding> {
         found,
         "see that every machine's clock is kept by NTP",
     ));
-    if let Some(days) = greatest(metrics, "raftsman_certificate_days") {
+    let days = greatest(metrics, "raftsman_certificate_days");
+    if greatest(metrics, "raftsman_certificate_untrusted").is_some_and(|untrusted| untrusted > 0.0) {
+        let found = "its certificate is not issued by a CA in its tls.ca_file or tls.peer_ca_file";
+        let cure = "add the issuer to that file, or use a certificate from the cluster's CA: `raftsman help security`";
+        findings.push(Finding::wrong("certificate", name, found, cure));
+    } else if days.is_some_and(|days| days < 1.0) {
+        // The metric is 0 for every invalid certificate, and older releases do not report an unknown issuer.
+        let found = "its certificate expires within a day or is not valid now";
+        let cure = "check its dates and its issuer, and renew it: `raftsman help security`";
+        findings.push(Finding::wrong("certificate", name, found, cure));
+    } else if let Some(days) = days {
         let (found, cure) =
             (format!("its certificate counts for {days:.0} days"), "renew it: `raftsman help security`");
         findings.push(Finding::of(days >= CERTIFICATE_DAYS_MIN, "certificate", name, found, cure));

@@ -88,6 +88,11 @@ pub const METRICS: &[Metric] = &[
         "port",
         "1 while the TLS files of a port (client, peer) cannot be loaded or peers would reject them. The log has the reason.",
     ),
+    g(
+        "raftsman_certificate_untrusted",
+        "port",
+        "1 while the certificate of a port (client, peer) is not issued by a CA that this node trusts. `raftsman_certificate_days` is then 0.",
+    ),
     c(
         "raftsman_calls_total",
         "method, over, code",
@@ -261,6 +266,8 @@ fn node(tracker: &JobTracker) {
     for certificate in &certificates {
         let has_problem = u8::from(certificate.problem.is_some());
         gauge!("raftsman_certificate_error", "port" => certificate.port).set(f64::from(has_problem));
+        let is_untrusted = u8::from(certificate.has_unknown_issuer);
+        gauge!("raftsman_certificate_untrusted", "port" => certificate.port).set(f64::from(is_untrusted));
     }
     if let Some(days) = certificates.iter().filter_map(|certificate| certificate.days_left).min() {
         gauge!("raftsman_certificate_days").set(f64::from(days));

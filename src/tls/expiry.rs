@@ -21,6 +21,20 @@ impl InUse {
         let (shown, between) = self.chain.split_first()?;
         Some(lasts_for(shown, between, &self.trust).ok()?.unwrap_or(0))
     }
+
+    /// Whether the certificate is rejected because no trusted CA issued it.
+    pub(crate) fn has_unknown_issuer(&self) -> bool {
+        let (Some((own, between)), Ok(roots)) = (self.chain.split_first(), roots(&self.trust)) else {
+            return false;
+        };
+        let now = UnixTime::since_unix_epoch(Duration::from_millis(SystemClock.wall().as_millis()));
+        let (algorithms, usage) = (provider().signature_verification_algorithms.all, KeyUsage::server_auth());
+        let verified = EndEntityCert::try_from(own).and_then(|own| {
+            own.verify_for_usage(algorithms, &roots.roots, between, now, usage, None, None).map(drop)
+        });
+        // All CAs that `raftsman tls` creates have the same name, so another one shows as a wrong signature.
+        matches!(verified, Err(webpki::Error::UnknownIssuer | webpki::Error::InvalidSignatureForPublicKey))
+    }
 }
 
 /// How many whole days from now on `shown` is taken by who trusts `trust`; none if it is not taken now.

@@ -179,3 +179,17 @@ async fn add_fails_with_the_reason_if_a_member_rejects_the_new_certificate() {
     assert!(reason.contains("n3 cannot call n2") && reason.contains("tls.peer_names"), "{reason}");
     assert_eq!(processes.rows(&format!("cluster status {reach}")).len(), 2);
 }
+
+#[tokio::test]
+async fn doctor_names_the_issuer_as_the_problem_of_a_certificate_from_another_ca() {
+    let mut processes = with_ca();
+    let other = with_ca();
+    fs::copy(other.path("ca.pem"), processes.path("other-ca.pem")).expect("the CA exists");
+    let mut nodes = [node(&processes, "n1", "127.0.0.1")];
+    nodes[0].flags = nodes[0].flags.replace("tls.ca_file=ca.pem", "tls.ca_file=other-ca.pem");
+    let reach = start_cluster(&mut processes, &mut nodes).await;
+    let [finding] = &findings(&processes, &reach, "certificate")[..] else { panic!("one node, one finding") };
+    let found = finding["found"].as_str().expect("it is text");
+    assert!(found.contains("not issued by a CA in") && !found.contains("days"), "{finding}");
+    assert_eq!(finding["state"], "wrong");
+}

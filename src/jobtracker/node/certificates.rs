@@ -25,6 +25,8 @@ pub(crate) struct CertificateStatus {
     pub(crate) port: &'static str,
     /// Of the certificate in use, which may be older than the files.
     pub(crate) days_left: Option<u32>,
+    /// No CA in the port's CA file issued the certificate in use.
+    pub(crate) has_unknown_issuer: bool,
     /// Why the current files cannot be used, or why peers would reject them.
     pub(crate) problem: Option<String>,
 }
@@ -121,6 +123,7 @@ fn status(port: &'static str, certificates: &[Option<InUse>]) -> Option<Certific
     in_use().next().map(|_| CertificateStatus {
         port,
         days_left: in_use().filter_map(InUse::days_left).min(),
+        has_unknown_issuer: in_use().any(InUse::has_unknown_issuer),
         problem: in_use().find_map(|certificate| certificate.problem.clone()),
     })
 }
