@@ -279,6 +279,10 @@ impl UnfinishedDir {
     /// If the directory is used, or holds anything.
     pub fn begin(path: &Path) -> Result<UnfinishedDir, DataDirError> {
         private::create_directory(path).map_err(at(path))?;
+        // Taking the lock creates a file, which must not be left among unrelated files.
+        if !path.join("LOCK").exists() && !path.join(NODE).exists() {
+            reject_foreign(path)?;
+        }
         let lock = DirectoryLock::take(&path.join("LOCK")).map_err(at(path))?;
         let lock = lock.ok_or_else(|| DataDirError::Locked(path.to_owned()))?;
         if path.join(NODE).exists() {
@@ -353,12 +357,17 @@ fn has_data(path: &Path) -> bool {
     [LOG, STATE, DAMAGED].iter().any(|name| path.join(name).exists())
 }
 
-/// A node for a directory that holds nothing.
-fn new_node(path: &Path) -> Result<NodeFile, DataDirError> {
+fn reject_foreign(path: &Path) -> Result<(), DataDirError> {
     let names = files::names(path).map_err(at(path))?;
     if names.iter().any(|name| !NOT_OURS.contains(&name.as_str()) && !LEFTOVERS.contains(&name.as_str())) {
         return Err(DataDirError::Foreign(path.to_owned()));
     }
+    Ok(())
+}
+
+/// A node for a directory that holds nothing.
+fn new_node(path: &Path) -> Result<NodeFile, DataDirError> {
+    reject_foreign(path)?;
     for name in LEFTOVERS {
         files::if_present(fs::remove_file(path.join(name))).map_err(at(path))?;
     }

@@ -1,6 +1,7 @@
 //! Every operation that deletes, replaces or reruns touches only the objects that it names and is harmless when repeated.
 //! docs/destructive-operations.md lists them.
 
+mod commands;
 mod scene;
 
 use std::collections::BTreeSet;

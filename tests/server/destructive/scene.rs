@@ -43,6 +43,11 @@ impl Scene {
         Scene { cluster, tracker, http: http() }
     }
 
+    /// Disconnects, so that the nodes can release their directories.
+    pub(super) fn into_cluster(self) -> Cluster {
+        self.cluster
+    }
+
     /// Calls a route such as `POST /v1/jobs`, with an idempotency key unless that is empty.
     pub(super) async fn keyed(&self, route: &str, body: &Value, key: &str) -> Value {
         let (method, path) = route.split_once(' ').expect("a method and a path");
