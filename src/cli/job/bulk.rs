@@ -8,6 +8,7 @@ use super::super::cluster::confirm;
 use super::super::connect::{named, selections};
 use super::super::failure::{Failure, Outcome};
 use super::super::output::{Row, Shape, column, say};
+use super::bulk_preview::retriable;
 use super::bulk_targets::{Targets, jobs_of, sample};
 use super::show::Filter;
 use crate::client::JobClient;
@@ -104,10 +105,13 @@ impl Bulk {
         // Deleting by a run removes its whole job, so the job is what the user must see.
         let shown = if act == Act::Delete { jobs_of(ids.clone()) } else { ids.clone() };
         if self.dry_run {
+            let shown = if act == Act::Retry { retriable(&client, &ids).await? } else { shown };
             let row =
                 |id: &String| Row { id: id.clone(), cells: vec![id.clone()], json: json!({ "id": id }) };
             let rows: Vec<Row> = shown.iter().map(row).collect();
-            say(format_args!("{} match; nothing was done", ids.len()));
+            let retried =
+                if act == Act::Retry { format!(", {} would be retried", shown.len()) } else { String::new() };
+            say(format_args!("{} match{retried}; nothing was done", ids.len()));
             return Ok(global.output().print(Shape::Many, &[column("ID")], &rows)?);
         }
         if ids.is_empty() {

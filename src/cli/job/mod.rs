@@ -2,6 +2,7 @@
 
 mod act;
 mod bulk;
+mod bulk_preview;
 mod bulk_targets;
 mod counted;
 mod logs;

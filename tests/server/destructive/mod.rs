@@ -2,6 +2,7 @@
 //! docs/destructive-operations.md lists them.
 
 mod commands;
+mod dry_runs;
 mod scene;
 
 use std::collections::BTreeSet;
