@@ -10,7 +10,8 @@ use super::super::Global;
 use super::super::connect::jobs;
 use super::super::failure::{Failure, Outcome};
 use super::super::output::say;
-use super::deleted::was_deleted;
+use super::deleted::{Attempt, Earlier, check_earlier};
+use super::preview::preview;
 use super::report::{Done, Report};
 use crate::client::{ClientError, JobClient, JobRef};
 use crate::domain::{Clock, SystemClock, Timestamp};
@@ -26,6 +27,9 @@ const REIMPORTS_MAX: u32 = 100;
 
 /// Submits what is carried, unless it is a rehearsal, and tells all of it. Fails if rows were left or none was found.
 pub(super) async fn carry_out(global: &Global, mut report: Report, path: Option<&Path>) -> Outcome {
+    if report.is_dry_run() && !report.is_empty() {
+        preview(global, &mut report).await;
+    }
     let outcome =
         if report.is_dry_run() || report.is_empty() { Ok(()) } else { submit(global, &mut report).await };
     if let Some(path) = path {
@@ -104,6 +108,8 @@ enum Submitted {
     Otherwise,
     /// The request is remembered, but its job was deleted since.
     Deleted,
+    /// The request is remembered and its job is missing, for an unknown reason.
+    Missing,
     Refused(Note),
 }
 
@@ -113,13 +119,15 @@ async fn one(client: &JobClient, carried: &Carried, from: &str) -> Result<Done, 
     // The cluster replays its first response to a request id, so each import after a deletion needs another id. The ids
     // form a fixed sequence, which keeps a repeated import idempotent.
     let later_ids = (1..=REIMPORTS_MAX).map(|number| format!("{}-again{number}", carried.request_id));
-    for request_id in std::iter::once(carried.request_id.clone()).chain(later_ids) {
+    for (deletions, request_id) in std::iter::once(carried.request_id.clone()).chain(later_ids).enumerate() {
+        let attempt = Attempt { job: &job, deletions };
         let said = match carried.suspended {
-            true => suspended(client, job.clone(), &request_id, from).await?,
-            false => submitted_unless_deleted(client, job.clone(), request_id, &job).await?,
+            true => suspended(client, attempt, &request_id, from).await?,
+            false => submitted_unless_deleted(client, job.clone(), request_id, attempt).await?,
         };
         return Ok(match said {
             Submitted::Deleted => continue,
+            Submitted::Missing => Done::Missing,
             Submitted::Taken { job_id, replayed: false } => Done::Imported { job_id },
             Submitted::Taken { job_id, replayed: true } | Submitted::Exists { job_id } => {
                 Done::There { job_id, note: None }
@@ -140,13 +148,13 @@ async fn one(client: &JobClient, carried: &Carried, from: &str) -> Result<Done, 
 /// replaced by the job, which stays suspended. Each step is done once, so an import that broke off goes on where it was.
 async fn suspended(
     client: &JobClient,
-    job: pb::Job,
+    attempt: Attempt<'_>,
     request_id: &str,
     from: &str,
 ) -> Result<Submitted, ClientError> {
     let never = pb::job::Schedule::TriggerTime(wire::timestamp(Timestamp::from_millis(END_OF_TIME_MS)));
-    let stand_in = pb::Job { schedule: Some(never), ..job.clone() };
-    let job_id = match submitted_unless_deleted(client, stand_in, format!("{request_id}-1"), &job).await? {
+    let stand_in = pb::Job { schedule: Some(never), ..attempt.job.clone() };
+    let job_id = match submitted_unless_deleted(client, stand_in, format!("{request_id}-1"), attempt).await? {
         Submitted::Taken { job_id, .. } => job_id,
         other => return Ok(other),
     };
@@ -157,26 +165,32 @@ async fn suspended(
         ..pb::SuspendRequest::default()
     };
     client.call(request, async |via, request| jobs(via).suspend(request).await).await?;
-    let job = pb::Job { on_conflict: pb::OnConflict::Replace.into(), ..job };
+    let job = pb::Job { on_conflict: pb::OnConflict::Replace.into(), ..attempt.job.clone() };
     submitted(client, job, request_id.to_owned()).await
 }
 
-/// Submits `request`. If the response refers to an earlier import, checks that the `imported` job still exists.
+/// Submits `request`. If the response refers to an earlier import, checks that the imported job still exists.
 async fn submitted_unless_deleted(
     client: &JobClient,
     request: pb::Job,
     request_id: String,
-    imported: &pb::Job,
+    attempt: Attempt<'_>,
 ) -> Result<Submitted, ClientError> {
     let said = submitted(client, request, request_id).await?;
     let earlier = match &said {
         Submitted::Taken { job_id, replayed: true } | Submitted::Exists { job_id } => {
             JobRef::Id(job_id.clone())
         }
-        Submitted::Otherwise => JobRef::task(&imported.node_group, imported.task_id.clone()),
-        Submitted::Taken { .. } | Submitted::Deleted | Submitted::Refused(_) => return Ok(said),
+        Submitted::Otherwise => JobRef::task(&attempt.job.node_group, attempt.job.task_id.clone()),
+        Submitted::Taken { .. } | Submitted::Deleted | Submitted::Missing | Submitted::Refused(_) => {
+            return Ok(said);
+        }
     };
-    Ok(if was_deleted(client, earlier, imported).await? { Submitted::Deleted } else { said })
+    Ok(match check_earlier(client, earlier, attempt).await? {
+        Earlier::Deleted => Submitted::Deleted,
+        Earlier::NotDeleted => said,
+        Earlier::Unknown => Submitted::Missing,
+    })
 }
 
 async fn submitted(client: &JobClient, job: pb::Job, request_id: String) -> Result<Submitted, ClientError> {

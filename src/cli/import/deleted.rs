@@ -1,55 +1,81 @@
 //! Decides whether the job of an earlier import was deleted, so that it may be imported again.
 //!
-//! A missing job may also have moved to another node group, or have ended and been removed by retention. Importing that one
-//! again would repeat its work.
+//! A missing job may also have moved to another node group, or have ended or been cancelled and then been removed by retention.
+//! Importing that one again would repeat its work, so only the audit log counts as proof of a deletion.
 
 use crate::client::{ClientError, JobClient, JobRef};
-use crate::domain::{Clock, SystemClock};
 use crate::wire::pb::audit_service_client::AuditServiceClient;
-use crate::wire::{Reason, pb, read_timestamp};
+use crate::wire::{Reason, pb};
 
-/// Whether `earlier`, the result of a previous import of `job`, was deleted.
+/// The `what` of a deletion in the audit log.
+pub(super) const JOB_DELETE: &str = "job delete";
+/// The largest page that the server returns.
+const PAGE_SIZE: i32 = 1000;
+
+/// One submit of an imported job.
+#[derive(Clone, Copy)]
+pub(super) struct Attempt<'a> {
+    pub(super) job: &'a pb::Job,
+    /// How many earlier imports of the job are already known to be deleted.
+    pub(super) deletions: usize,
+}
+
+/// What happened to the job of an earlier import.
+pub(super) enum Earlier {
+    Deleted,
+    NotDeleted,
+    /// It is missing, and the caller may not read the audit log.
+    Unknown,
+}
+
+/// Finds out whether `earlier`, the result of a previous import, was deleted.
 ///
 /// # Errors
 /// If the cluster cannot be reached.
-pub(super) async fn was_deleted(
+pub(super) async fn check_earlier(
     client: &JobClient,
     earlier: JobRef,
-    job: &pb::Job,
-) -> Result<bool, ClientError> {
+    attempt: Attempt<'_>,
+) -> Result<Earlier, ClientError> {
     match client.get(earlier.clone()).await {
         Err(ClientError::Refused(fault)) if fault.reason == Reason::JobNotFound => {}
-        Ok(_) | Err(ClientError::Refused(_)) => return Ok(false),
+        Ok(_) | Err(ClientError::Refused(_)) => return Ok(Earlier::NotDeleted),
         Err(error) => return Err(error),
     }
-    let target = match earlier {
-        JobRef::Id(id) => id,
-        JobRef::Task { task_id, .. } => task_id,
+    // The records of a task id include the deletions of the jobs that had it before.
+    let (target, explained) = match earlier {
+        JobRef::Id(id) => (id, 0),
+        JobRef::Task { task_id, .. } => (task_id, attempt.deletions),
     };
-    let (what, node_group) = ("job delete".to_owned(), job.node_group.clone());
-    let mut request = pb::ListAuditRequest { what, node_group, target, page_size: 1, ..Default::default() };
-    loop {
-        let call = async |via, request| AuditServiceClient::new(via).list_audit(request).await;
-        match client.read(request.clone(), call).await {
-            Ok(page) if page.records.is_empty() && !page.next_page_token.is_empty() => {
-                request.page_token = page.next_page_token;
-            }
-            Ok(page) => return Ok(!page.records.is_empty()),
-            // Without the audit log there is no proof, so only a job that cannot have finished is imported again.
-            Err(ClientError::Refused(_)) => return Ok(!may_have_finished(job)),
-            Err(error) => return Err(error),
-        }
-    }
+    let filter =
+        pb::ListAuditRequest { node_group: attempt.job.node_group.clone(), target, ..Default::default() };
+    let Some(records) = job_audit(client, filter).await? else { return Ok(Earlier::Unknown) };
+    let is_deletion = |record: &&pb::AuditRecord| record.what == JOB_DELETE;
+    let is_deleted = records.first().filter(is_deletion).is_some()
+        && records.iter().filter(is_deletion).count() > explained;
+    Ok(if is_deleted { Earlier::Deleted } else { Earlier::NotDeleted })
 }
 
-/// Whether the job can have done all its work by now. A cron job without a future occurrence is never imported.
-fn may_have_finished(job: &pb::Job) -> bool {
-    match &job.schedule {
-        Some(pb::job::Schedule::Cron(_)) => false,
-        Some(pb::job::Schedule::Repeat(repeat)) => repeat.count.is_some_and(|count| count >= 0),
-        Some(pb::job::Schedule::TriggerTime(at)) => {
-            !read_timestamp(*at).is_ok_and(|at| at > SystemClock.wall())
+/// The audit records of actions on jobs that match `filter`, newest first. `None` if the caller may not read them.
+///
+/// # Errors
+/// If the cluster cannot be reached.
+pub(super) async fn job_audit(
+    client: &JobClient,
+    filter: pb::ListAuditRequest,
+) -> Result<Option<Vec<pb::AuditRecord>>, ClientError> {
+    let mut request = pb::ListAuditRequest { what: "job".into(), page_size: PAGE_SIZE, ..filter };
+    let mut records = Vec::new();
+    loop {
+        let call = async |via, request| AuditServiceClient::new(via).list_audit(request).await;
+        let page = match client.read(request.clone(), call).await {
+            Err(ClientError::Refused(_)) => return Ok(None),
+            page => page?,
+        };
+        records.extend(page.records);
+        if page.next_page_token.is_empty() {
+            return Ok(Some(records));
         }
-        Some(_) | None => true,
+        request.page_token = page.next_page_token;
     }
 }

@@ -5,6 +5,7 @@ mod deleted;
 mod dkron;
 mod file;
 mod lts;
+mod preview;
 mod report;
 mod xxl_job;
 

@@ -20,6 +20,8 @@ pub(super) enum Done {
         job_id: String,
         note: Option<Note>,
     },
+    /// An earlier import created it and it is missing now, but the caller cannot find out whether it was deleted.
+    Missing,
     Refused(Note),
 }
 
@@ -41,6 +43,8 @@ pub(super) struct Report {
     /// Problems of the import as a whole.
     warnings: Vec<String>,
     dry_run: bool,
+    /// The outcomes take the cluster's jobs into account. False only for a dry run that could not read them.
+    cluster_checked: bool,
     done: BTreeMap<usize, Done>,
 }
 
@@ -50,6 +54,9 @@ const WOULD_IMPORT: &str = "WOULD_IMPORT";
 const ALREADY_THERE: &str = "ALREADY_THERE";
 const FOLDED: &str = "FOLDED";
 const LEFT: &str = "LEFT";
+
+const MISSING_WARNING: &str = "some jobs of an earlier import no longer exist and were not imported again; to import deleted jobs \
+                               again, use a token that may read the audit log";
 
 /// How a row is told.
 struct Told<'a> {
@@ -75,7 +82,15 @@ const COLUMNS: [Column; 8] = [
 
 impl Report {
     pub(super) fn new(origin: Origin, plan: Plan, files: Vec<Value>, dry_run: bool) -> Report {
-        Report { origin, plan, files, warnings: Vec::new(), dry_run, done: BTreeMap::new() }
+        Report {
+            origin,
+            plan,
+            files,
+            warnings: Vec::new(),
+            dry_run,
+            cluster_checked: !dry_run,
+            done: BTreeMap::new(),
+        }
     }
 
     pub(super) fn with_warnings(self, warnings: Vec<String>) -> Report {
@@ -94,6 +109,10 @@ impl Report {
         self.dry_run
     }
 
+    pub(super) fn set_cluster_checked(&mut self) {
+        self.cluster_checked = true;
+    }
+
     /// What is to be submitted, with its place.
     pub(super) fn carried(&self) -> Vec<(usize, Carried)> {
         let carried = |(at, entry): (usize, &Entry)| match &entry.fate {
@@ -106,6 +125,9 @@ impl Report {
     pub(super) fn done(&mut self, at: usize, done: Done) {
         if let Done::There { note: Some(note), .. } = &done {
             self.plan.entries[at].notes.push(note.clone());
+        }
+        if matches!(done, Done::Missing) && !self.warnings.iter().any(|warning| warning == MISSING_WARNING) {
+            self.warnings.push(MISSING_WARNING.into());
         }
         self.done.insert(at, done);
     }
@@ -122,6 +144,7 @@ impl Report {
             (Fate::Carry(carried), Some(Done::There { job_id, .. })) => {
                 (ALREADY_THERE, None, job_id.as_str(), carried.suspended)
             }
+            (Fate::Carry(carried), Some(Done::Missing)) => (ALREADY_THERE, None, "", carried.suspended),
             (Fate::Carry(carried), None) if self.dry_run => (WOULD_IMPORT, None, "", carried.suspended),
             (Fate::Carry(_), None) => (LEFT, Some(not_tried), "", false),
         };
@@ -152,7 +175,7 @@ impl Report {
         let rows = self.each(|entry, told| row_json(entry, told, self.origin.id_key));
         json!({
             "dry_run": self.dry_run, "files": self.files, "rows_total": rows.len(), "totals": self.totals(), "rows": rows,
-            "warnings": self.warnings,
+            "warnings": self.warnings, "cluster_checked": self.cluster_checked,
         })
     }
 

@@ -3,6 +3,7 @@
 
 mod commands;
 mod dry_runs;
+mod imports;
 mod scene;
 
 use std::collections::BTreeSet;

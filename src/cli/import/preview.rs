@@ -1,0 +1,99 @@
+//! Predicts for `--dry-run` which jobs an import would leave alone. It only reads.
+//!
+//! The real import relies on the request ids that the cluster remembers, which cannot be read. So a job that existed within the
+//! request window and was not deleted is assumed to come from an earlier import of the same row.
+
+use std::collections::BTreeMap;
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+
+use super::super::Global;
+use super::super::connect::cluster;
+use super::super::failure::Failure;
+use super::super::output::warn;
+use super::deleted::{JOB_DELETE, job_audit};
+use super::report::{Done, Report};
+use crate::client::{ClientError, JobClient, JobRef};
+use crate::domain::{Clock, Millis, SystemClock, Timestamp};
+use crate::wire::{Reason, pb, read_timestamp, timestamp};
+
+/// Lookups in flight, to hide the round trips.
+const IN_FLIGHT_MAX: usize = 64;
+
+/// The newest audit record of each node group and task id.
+type LastActions = BTreeMap<(String, String), pb::AuditRecord>;
+
+/// Marks the rows whose jobs the cluster already has. A dry run also checks files before a cluster exists, so an unreachable
+/// cluster is only a warning.
+pub(super) async fn preview(global: &Global, report: &mut Report) {
+    match existing(global, report).await {
+        Ok(rows) => {
+            for (row, job_id) in rows {
+                report.done(row, Done::There { job_id, note: None });
+            }
+            report.set_cluster_checked();
+        }
+        Err(failure) => {
+            let message = failure.message();
+            let cause = message.lines().next().unwrap_or_default().trim_start_matches("error: ");
+            warn(format!(
+                "the cluster was not checked, so jobs that it already has count as `would import`: {cause}"
+            ));
+        }
+    }
+}
+
+/// The index and the job id of each row that an import would leave alone.
+async fn existing(global: &Global, report: &Report) -> Result<Vec<(usize, String)>, Failure> {
+    // This fails at once if nothing listens, whereas a JobClient would retry until its timeout.
+    global.connect.straight().await?;
+    let client = &global.connect.client().await?;
+    let since = request_window_start(client).await?;
+    let actions = &last_actions(client, since).await?;
+    let lookups = stream::iter(report.carried()).map(|(row, carried)| async move {
+        let job_id = existing_job(client, carried.job, since, actions).await?;
+        Ok::<_, ClientError>(job_id.map(|job_id| (row, job_id)))
+    });
+    let found: Vec<_> = lookups.buffer_unordered(IN_FLIGHT_MAX).try_collect().await?;
+    Ok(found.into_iter().flatten().collect())
+}
+
+async fn existing_job(
+    client: &JobClient,
+    job: pb::Job,
+    since: Timestamp,
+    actions: &LastActions,
+) -> Result<Option<String>, ClientError> {
+    match client.get(JobRef::task(&job.node_group, &job.task_id)).await {
+        Ok(found) => {
+            let created = found.create_time.and_then(|time| read_timestamp(time).ok());
+            let is_recent = created.is_some_and(|created| created >= since);
+            Ok((found.end_time.is_none() || is_recent).then_some(found.job_id))
+        }
+        // It may have moved to another node group, or have been cancelled and removed by retention.
+        Err(error) if error.reason() == Some(Reason::JobNotFound) => {
+            let action = actions.get(&(job.node_group, job.task_id)).filter(|last| last.what != JOB_DELETE);
+            Ok(action.and_then(|last| last.target.split('/').next()).map(str::to_owned))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// The time from which the cluster remembers requests.
+async fn request_window_start(client: &JobClient) -> Result<Timestamp, ClientError> {
+    let call = async |via, request| cluster(via).get_limits(request).await;
+    let limits = client.read(pb::GetLimitsRequest::default(), call).await?.limits;
+    let window = limits.iter().find(|limit| limit.name == "request_window").map_or(0, |limit| limit.value);
+    Ok(SystemClock.wall() - Millis::new(window))
+}
+
+/// Empty if the caller may not read the audit log.
+async fn last_actions(client: &JobClient, since: Timestamp) -> Result<LastActions, ClientError> {
+    let time = Some(pb::TimeSpan { from_time: Some(timestamp(since)), ..Default::default() });
+    let records = job_audit(client, pb::ListAuditRequest { time, ..Default::default() }).await?;
+    let mut actions = LastActions::new();
+    for record in records.into_iter().flatten() {
+        actions.entry((record.node_group.clone(), record.task_id.clone())).or_insert(record);
+    }
+    Ok(actions)
+}

@@ -1,0 +1,137 @@
+//! An import adds only the jobs of its files and revives none, and its dry run predicts the result.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::PermissionsExt as _;
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::commands::{reach, with_bystanders};
+use super::scene::changed;
+use crate::gates::Gate;
+use crate::process::Server;
+use crate::processes::Processes;
+
+/// Imports Dkron jobs with these names into the node group `trade`, and returns the report. `paused` is disabled.
+fn import(cli: &Processes, names: &[&str], flags: &str) -> Value {
+    let job = |name: &&str| {
+        json!({ "name": name, "schedule": "0 0 2 1 1 *", "disabled": *name == "paused",
+            "executor": "shell", "executor_config": { "command": "date" } })
+    };
+    std::fs::write(cli.path("jobs.json"), Value::from_iter(names.iter().map(job)).to_string())
+        .expect("a file");
+    cli.succeed(&format!(
+        "import dkron jobs.json --one-node --time-zone UTC -g trade --report report.json {flags}"
+    ));
+    serde_json::from_slice(&std::fs::read(cli.path("report.json")).expect("a report")).expect("it is JSON")
+}
+
+fn outcomes(report: &Value) -> Vec<&str> {
+    report["rows"].as_array().into_iter().flatten().filter_map(|row| row["outcome"].as_str()).collect()
+}
+
+/// Cancels the jobs and waits until retention has removed them.
+async fn cancel_and_expire(cli: &mut Processes, tasks: &[&str], reach: &str) {
+    cli.succeed(&format!("cluster limits --set finished_runs_max=1 {reach}"));
+    for task in tasks {
+        cli.succeed(&format!("job cancel -g trade --task-id {task} {reach}"));
+    }
+    // The end of a periodic job is no run, so it is removed only together with a newer run. A deletion starts the cleanup early.
+    for verb in ["cancel", "cancel", "delete"] {
+        cli.succeed(&format!("job submit k -g trade --task-id filler {reach}"));
+        cli.succeed(&format!("job {verb} -g trade --task-id filler {reach}"));
+    }
+    cli.until(|cli| {
+        let get = |task| cli.run(&format!("job get -g trade --task-id {task} {reach}"));
+        tasks.iter().all(|task| get(task).status.code() == Some(3))
+    })
+    .await;
+}
+
+/// Starts a server that requires tokens. Returns the flags of an admin and of a submitter, who cannot read the audit log.
+async fn with_tokens(cli: &Processes) -> (Server, [String; 2]) {
+    let server = Server::start(&[("RAFTSMAN_AUTH__MODE", "token")]).await;
+    let flags = |name: &str, token: &[u8]| {
+        std::fs::write(cli.path(name), token).expect("it is writable");
+        std::fs::set_permissions(cli.path(name), std::fs::Permissions::from_mode(0o600)).expect("it is ours");
+        format!("--addr {} --patience 60s --token-file {name}", server.address)
+    };
+    let admin = flags("admin", server.token.as_bytes());
+    let submitter =
+        flags("submitter", &cli.run(&format!("auth create ci --role submitter -o id {admin}")).stdout);
+    (server, [admin, submitter])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_adds_only_its_own_jobs_and_only_once() {
+    let (scene, cli) = (with_bystanders(1).await, Processes::new());
+    let (reach, before) = (reach(&scene), scene.snapshot().await);
+    let jobs = ["bystander", "new", "paused"];
+    import(&cli, &jobs, &format!("--dry-run {reach}"));
+    assert_eq!(changed(&before, &scene.snapshot().await), BTreeSet::new());
+    assert_eq!(outcomes(&import(&cli, &jobs, &reach)), ["ALREADY_THERE", "IMPORTED", "IMPORTED"]);
+    let after = scene.snapshot().await;
+    let touched = changed(&before, &after);
+    let touched: BTreeSet<&str> = touched.iter().filter_map(|name| name.split('/').next()).collect();
+    assert_eq!(touched, ["new", "paused"].into());
+    assert_eq!(outcomes(&import(&cli, &jobs, &reach)), ["ALREADY_THERE"; 3]);
+    assert_eq!(changed(&after, &scene.snapshot().await), BTreeSet::new());
+    scene.cluster.stop().await;
+}
+
+#[tokio::test]
+async fn an_import_does_not_revive_a_cancelled_job_that_retention_removed() {
+    let mut cli = Processes::new();
+    let (_server, callers) = with_tokens(&cli).await;
+    let jobs = ["nightly", "paused"];
+    assert_eq!(outcomes(&import(&cli, &jobs, &callers[0])), ["IMPORTED"; 2]);
+    cancel_and_expire(&mut cli, &jobs, &callers[0]).await;
+    for caller in &callers {
+        for options in ["", "--kind other"] {
+            let report = import(&cli, &jobs, &format!("{caller} {options}"));
+            assert_eq!(outcomes(&report), ["ALREADY_THERE"; 2], "{caller} {options}");
+        }
+    }
+    assert_eq!(cli.run(&format!("job list --queue cron -o id {}", callers[0])).stdout, b"");
+}
+
+#[tokio::test]
+async fn an_earlier_deletion_does_not_revive_a_job_that_was_cancelled_later() {
+    let (server, mut cli) = (Server::start(&[]).await, Processes::new());
+    let reach = format!("--addr {} --patience 60s", server.address);
+    import(&cli, &["nightly"], &reach);
+    cli.succeed(&format!("job delete -g trade --task-id nightly {reach}"));
+    assert_eq!(outcomes(&import(&cli, &["nightly"], &reach)), ["IMPORTED"]);
+    cancel_and_expire(&mut cli, &["nightly"], &reach).await;
+    for options in ["", "--kind other"] {
+        assert_eq!(outcomes(&import(&cli, &["nightly"], &format!("{reach} {options}"))), ["ALREADY_THERE"]);
+    }
+}
+
+#[tokio::test]
+async fn a_dry_run_predicts_the_import() {
+    let (server, mut cli) = (Server::start(&[]).await, Processes::new());
+    let reach = format!("--addr {} --patience 60s", server.address);
+    let jobs = ["live", "paused", "ended", "expired", "moved", "deleted", "new"];
+    import(&cli, &jobs[..6], &reach);
+    cancel_and_expire(&mut cli, &["expired"], &reach).await;
+    cli.succeed(&format!("cluster limits --set finished_runs_max=1000 {reach}"));
+    for command in
+        ["cancel --task-id ended", "update --task-id moved --move-to other", "delete --task-id deleted"]
+    {
+        cli.succeed(&format!("job {command} -g trade {reach}"));
+    }
+    let expected = |added| [vec!["ALREADY_THERE"; 5], vec![added; 2]].concat();
+    let predicted = import(&cli, &jobs, &format!("--dry-run {reach}"));
+    assert_eq!(outcomes(&predicted), expected("WOULD_IMPORT"));
+    assert_eq!(predicted["cluster_checked"], true);
+    assert_eq!(outcomes(&import(&cli, &jobs, &reach)), expected("IMPORTED"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dry_run_works_without_a_cluster_and_reports_that() {
+    let closed = Gate::new(&Arc::new(tokio::sync::watch::Sender::new(false))).await;
+    let flags = format!("--dry-run --addr {} --patience 200ms", closed.address);
+    let report = import(&Processes::new(), &["new"], &flags);
+    assert_eq!((outcomes(&report), &report["cluster_checked"]), (vec!["WOULD_IMPORT"], &json!(false)));
+}
