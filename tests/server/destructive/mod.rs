@@ -1,6 +1,9 @@
 //! Every operation that deletes, replaces or reruns touches only the objects that it names and is harmless when repeated.
 //! docs/operations/destructive-operations.md lists them.
 
+mod commands;
+mod dry_runs;
+mod imports;
 mod scene;
 
 use std::collections::BTreeSet;
