@@ -1,4 +1,4 @@
-//! One program for all targets, chosen by name, so that the product is compiled and linked once.
+//! A single fuzzer binary that selects its target by name, so that Raftsman is compiled and linked only once.
 #![no_main]
 
 use std::sync::LazyLock;

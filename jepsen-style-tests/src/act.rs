@@ -1,4 +1,4 @@
-//! Acts on jobs as a client calls them: four calls of one shape.
+//! Client calls for the four job actions: suspend, resume, trigger and delete.
 
 use raftsman::wire::pb;
 use raftsman::wire::pb::job_service_client::JobServiceClient;
@@ -9,6 +9,7 @@ use tonic::transport::Channel;
 use crate::client::{Task, timed};
 use crate::generator::answer;
 
+/// An action that a client can perform on a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Act {
     Suspend,
@@ -17,7 +18,7 @@ pub(crate) enum Act {
     Delete,
 }
 
-/// What became of it, in the words of the history.
+/// The result of a job action, in the form that the history records.
 #[derive(Clone, Debug)]
 pub(crate) struct Acted {
     pub(crate) word: Value,

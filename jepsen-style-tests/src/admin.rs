@@ -1,4 +1,5 @@
-//! What an operator asks of the cluster: who leads, who is a member. Asked from the router, which no partition cuts off.
+//! Administrative calls to the cluster, such as finding the leader and listing the members. They are sent
+//! from the router's namespace, which no partition affects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ pub(crate) fn channel(address: &str) -> Channel {
         .connect_lazy()
 }
 
+/// A client for administrative calls, with a channel to each JobTracker.
 #[derive(Debug)]
 pub(crate) struct Admin {
     nodes: Vec<Arc<JobTracker>>,

@@ -1,7 +1,7 @@
-//! What this process has that a sound one has not: a planted bug or failpoints, for a TaskTracker of a run is this
-//! program too. Without the features there is neither.
+//! Enables planted bugs and failpoints in this process, because `jst` also serves as the TaskTracker of a
+//! test run. It does nothing without the `planted-bugs` and `failpoints` features.
 
-/// Kept until the process ends.
+/// Keeps the failpoints enabled. It must be held until the process exits.
 pub(crate) struct Armed {
     #[cfg(feature = "failpoints")]
     _failpoints: fail::FailScenario<'static>,

@@ -1,5 +1,6 @@
-//! Canaries: threads that only ask to be woken soon, one a core. Where they come late, everything on this machine did, and
-//! what a run shows of punctuality and patience is about the machine.
+//! Detects stalls of the host with one canary thread per core, which sleeps briefly and measures how late it
+//! wakes up. During a stall every process is late, so the delays and timeouts in the history reflect the host
+//! and not Raftsman.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,7 +12,7 @@ const REST: Duration = Duration::from_millis(10);
 /// Coming later than this is a stall.
 const LATE: Duration = Duration::from_millis(250);
 
-/// They sing until this is dropped.
+/// The canary threads. They run until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Canaries {
     over: Arc<AtomicBool>,

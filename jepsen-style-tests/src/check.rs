@@ -1,4 +1,5 @@
-//! `jst check DIR`: a run's directory judged again, at any time and anywhere.
+//! `jst check DIR`: runs the checker on the directory of a finished test run. It works offline and on any
+//! host.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,11 +17,12 @@ use crate::history::{Event, EventKind, RunInfo, Save, SaveEvent};
 /// Logical processes of submissions through a FailStore count from here.
 const FIRST_OF_SAVES: u64 = 1 << 40;
 
+/// The arguments of `jst check`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Check {
-    /// The run's directory.
+    /// The directory of the test run.
     dir: PathBuf,
-    /// Write `report.html` beside the results.
+    /// Also write `report.html` into that directory.
     #[arg(long)]
     report: bool,
 }
@@ -192,6 +194,7 @@ fn task_trackers(dir: &Path) -> Vec<(String, PathBuf)> {
     logs
 }
 
+/// Whether a missing file is an error or is treated as empty.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Missing {
     IsWrong,

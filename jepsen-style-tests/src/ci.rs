@@ -1,5 +1,6 @@
-//! `jst ci`: what fits into some minutes, drawn from a seed: real clusters under faults, some failpoints, some planted
-//! bugs. What this machine does not allow is skipped and counted; what is unknown is run once more, and both are kept.
+//! `jst ci`: runs a seeded sample of cluster tests, failpoints and planted bugs within a time budget. Tests
+//! that this host does not support are skipped and counted. A test run with an unknown verdict is repeated
+//! once, and both runs are kept.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,30 +26,31 @@ const FAILPOINTS: usize = 10;
 const FAILPOINTS_TIME_S: u64 = 70;
 const BUGS: usize = 2;
 
-/// How long, and drawn from what.
+/// The arguments of `jst ci`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Ci {
-    /// No process run begins that would not be over after so many seconds; planted bugs come on top.
+    /// Time budget in seconds. A cluster test starts only if it can finish within it. Planted bugs take
+    /// additional time.
     #[arg(long, default_value_t = 480)]
     seconds: u64,
-    /// What all choices are drawn from.
+    /// Seed for all random choices.
     #[arg(long)]
     seed: u64,
-    /// The product as it is shipped.
+    /// Path of the `raftsman` binary as it is shipped.
     #[arg(long, env = "JST_BINARY")]
     pub(crate) binary: Option<PathBuf>,
-    /// The product with the features `planted-bugs` and `failpoints`.
+    /// Path of a `raftsman` binary built with the `planted-bugs` and `failpoints` features.
     #[arg(long, env = "JST_HURT_BINARY")]
     hurt_binary: PathBuf,
-    /// `raftsman-simulation` with the feature `planted-bugs`.
+    /// Path of a `raftsman-simulation` binary built with the `planted-bugs` feature.
     #[arg(long, env = "JST_HURT_SIMULATION")]
     simulation: Option<PathBuf>,
-    /// Where the runs are kept.
+    /// Directory in which the test runs are stored.
     #[arg(long, default_value = "runs/ci")]
     dir: PathBuf,
 }
 
-/// What was done.
+/// The numbers of passed, failed and skipped tests.
 #[derive(Debug, Default)]
 struct Count {
     passed: Vec<String>,

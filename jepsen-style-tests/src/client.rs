@@ -1,5 +1,6 @@
-//! One logical client: an operation at a time, each tried at one JobTracker after another under one request id until
-//! it is answered or its patience ends. It knows no more than any client: an answer, a definite refusal, or nothing.
+//! A logical client, which performs one operation at a time. It tries one JobTracker after another with the
+//! same request id until it gets a response or its timeout expires. Like any real client, it sees only a
+//! result, a definite rejection, or no response.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,7 +32,7 @@ const BETWEEN_TRIES: Duration = Duration::from_millis(50);
 /// The largest answer: a page of jobs.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// What all clients of a run share.
+/// The state that all clients of a test run share.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) history: Record,
@@ -55,7 +56,7 @@ impl Shared {
     }
 }
 
-/// A target of a call.
+/// A JobTracker that a client can call, and the gRPC channel to it.
 #[derive(Clone, Debug)]
 pub(crate) struct Door {
     pub(crate) node: String,
@@ -70,7 +71,7 @@ impl Door {
     }
 }
 
-/// What a nemesis does to the clients of a host: whether they are dead at the moment.
+/// Reports whether a nemesis has currently killed the clients of a host.
 pub(crate) type Mortality = watch::Receiver<bool>;
 
 #[derive(Debug)]
@@ -85,7 +86,7 @@ pub(crate) struct Client {
     hasty: bool,
 }
 
-/// How a call of one operation ended.
+/// The outcome of the calls for one operation.
 #[derive(Clone, Debug)]
 pub(crate) enum Ended<T> {
     Answered {
@@ -97,7 +98,7 @@ pub(crate) enum Ended<T> {
     Unknown(Fault),
 }
 
-/// What an operation is, for the history.
+/// The description of an operation in the history.
 struct Op<'a> {
     f: &'a str,
     job: Option<&'a str>,
@@ -446,7 +447,7 @@ async fn killed(mortality: Option<Mortality>) {
     std::future::pending().await
 }
 
-/// A job as a client names it.
+/// The identifiers by which a client refers to a job.
 #[derive(Clone, Debug)]
 pub(crate) struct Task {
     pub(crate) node_group: String,

@@ -1,4 +1,5 @@
-//! Wrong wall clocks: libfaketime under a JobTracker, told by a file. The monotonic clock stays right.
+//! Skews the wall clock of a JobTracker with libfaketime, which reads the offset from a file. The monotonic
+//! clock is not affected.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! All that a run is about, on one machine: three JobTrackers, the TaskTrackers, and the network between them.
+//! The cluster under test, on one host: three JobTrackers, the TaskTrackers and the network between them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

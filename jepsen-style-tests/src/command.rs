@@ -1,4 +1,5 @@
-//! Programs of the system: `ip`, `nft`, `mount` and the like. What they say on stderr is the error.
+//! Runs system programs such as `ip`, `nft` and `mount`. When one fails, its stderr becomes the error
+//! message.
 
 use std::process::{Output, Stdio};
 

@@ -1,5 +1,5 @@
-//! Runs that must fail: something that a promise rests on is switched off, and if the checkers do not say so, they or
-//! the faults are worth nothing.
+//! Negative controls: test runs that disable a mechanism on which a guarantee depends. The checker must
+//! report a violation; otherwise the checker or the nemesis is ineffective.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ const LIBRARIES: [&str; 2] =
 /// How often the system writes back by itself what nobody asked it to; a real one does it every 5 to 30 s.
 const WRITE_BACK_EVERY: Duration = Duration::from_secs(2);
 
-/// What is switched off.
+/// The mechanism that a negative control disables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Control {
-    /// JobTrackers acknowledge without fsync, and power is always lost by all at once.
+    /// JobTrackers acknowledge writes without fsync, and every power loss affects all of them at once.
     NoFsync,
 }
 

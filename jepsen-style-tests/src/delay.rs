@@ -1,4 +1,5 @@
-//! Late packets, where the kernel has no netem: the router queues them for this program, which lets them go later.
+//! Delays packets on kernels without netem. The router queues the packets to this process, which releases
+//! them later.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -27,7 +28,7 @@ pub(crate) struct Delay {
     pub(crate) seed: u64,
 }
 
-/// A delay under way.
+/// A packet delay that is in effect.
 #[derive(Debug)]
 pub(crate) struct Delaying {
     stop: Arc<AtomicBool>,
@@ -111,6 +112,7 @@ async fn change(how: &str, rule: &[String]) -> anyhow::Result<()> {
     run(&words).await.map(drop)
 }
 
+/// A queued packet and the time of its release.
 struct Held {
     until_ns: u64,
     number: u64,

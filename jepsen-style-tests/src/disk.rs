@@ -1,5 +1,5 @@
-//! A JobTracker's disk: an ext4 or xfs image of its own on a loop device, so that it can lose power, die, fill up or become
-//! slow without anybody else noticing.
+//! Gives a node its own ext4 or xfs image on a loop device, so that its disk can lose power, fail, fill up or
+//! slow down without affecting other nodes.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;

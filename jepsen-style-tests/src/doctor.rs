@@ -1,5 +1,5 @@
-//! `jst doctor`: which faults this machine allows. Each is tried for real on a little stage of two hosts and a disk, and
-//! taken away again; without root nothing can be tried, and everything is skipped.
+//! `jst doctor`: reports which nemeses this host supports. It injects each fault into a small test bed of two
+//! hosts and a disk, and then removes it. Without root, every nemesis is skipped.
 
 use std::fs;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ use crate::throttle::Cpu;
 const HOSTS: [&str; 2] = ["h1", "h2"];
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What one family needs was tried.
+/// The result of testing whether this host supports one nemesis.
 #[derive(Debug)]
 pub(crate) struct Finding {
     pub(crate) family: Family,
@@ -74,6 +74,7 @@ async fn examine(families: &[Family]) -> anyhow::Result<Vec<Finding>> {
     Ok(findings)
 }
 
+/// The network, directory and CPU limit on which the faults are tried.
 struct Stage {
     network: std::sync::Arc<Network>,
     dir: PathBuf,

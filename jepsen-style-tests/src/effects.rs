@@ -1,8 +1,8 @@
-//! The fenced store: what jobs write to, outside the cluster and out of reach of every fault. It accepts a write only
-//! if no greater token was accepted for the same run before, which is what a user is told to do.
+//! The fenced store: an external store that jobs write to and that no fault affects. It rejects a write if it
+//! has already accepted a greater fencing token for the same run, as the manual recommends to users.
 //!
-//! One line of JSON a write over a Unix socket, `{"job","run","execution"}`; the answer is a line, `accepted` or
-//! `stale`.
+//! Each write is one JSON line, `{"job","run","execution"}`, on a Unix socket. The response is the line
+//! `accepted` or `stale`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use tokio::net::{UnixListener, UnixStream};
 use crate::history::Effect;
 use crate::record::Record;
 
-/// One write.
+/// One write, with its fencing token.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Write {
     pub(crate) job: String,
@@ -24,7 +24,7 @@ pub(crate) struct Write {
     pub(crate) execution: u64,
 }
 
-/// The server's side.
+/// The server side of the fenced store.
 #[derive(Debug)]
 pub(crate) struct Effects {
     record: Record,
@@ -81,7 +81,7 @@ impl Effects {
     }
 }
 
-/// A TaskTracker's side.
+/// A TaskTracker's client for the fenced store.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
     socket: PathBuf,

@@ -1,5 +1,5 @@
-//! `jst failpoints`: the product panics at every place that it names, in runs of several places each, and what the
-//! cluster makes of it is judged. A place that nothing reached is told and fails.
+//! `jst failpoints`: triggers a panic at every failpoint, several per test run, and checks the resulting
+//! histories. A failpoint that is never reached is reported as a failure.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,29 +24,30 @@ const BASE_S: u64 = 5;
 /// By then logs have been shortened, and such a place needs that.
 const LONG_LOG_S: u64 = 15;
 
-/// Where to panic.
+/// The arguments of `jst failpoints`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Failpoints {
-    /// Only these; all unless told.
+    /// Test only this failpoint; can be repeated. Default: all failpoints.
     #[arg(long = "name")]
     names: Vec<String>,
-    /// Only so many of them, drawn from the seed.
+    /// Test only this many failpoints, chosen by the seed.
     #[arg(long)]
     some: Option<usize>,
+    /// Seed for all random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Seconds under faults in each run.
+    /// Duration of fault injection in each test run, in seconds.
     #[arg(long, default_value_t = 90)]
     time: u64,
-    /// The product with the feature `failpoints`.
+    /// Path of a `raftsman` binary built with the `failpoints` feature.
     #[arg(long, env = "JST_HURT_BINARY")]
     pub(crate) binary: Option<PathBuf>,
-    /// Where the runs are kept.
+    /// Directory in which the test runs are stored.
     #[arg(long, default_value = "runs/failpoints")]
     dir: PathBuf,
 }
 
-/// What happened at one place.
+/// The results for one failpoint.
 #[derive(Clone, Debug, Default)]
 struct Place {
     /// Its number in the product's list.
@@ -62,7 +63,7 @@ impl Place {
     }
 }
 
-/// What came of all of them.
+/// The combined result for all failpoints.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) unreached: Vec<String>,

@@ -1,6 +1,7 @@
-//! The flood of the workload `overload`: clients of two node groups ask for three times what their TaskTrackers serve, and
-//! the cluster is told how much of a group may wait, so that it sends the rest away. What it uses is measured before, and
-//! again when all that it took has ended. Not here: what the quiet group does, which is as in any run.
+//! Generates the flood of the `overload` workload. Clients of two node groups submit three times as many jobs
+//! as their TaskTrackers can run, and a backlog limit makes the cluster reject the excess. Resource usage is
+//! measured before the flood, and again after all accepted jobs have finished. The quiet node group is driven
+//! by the ordinary workload code.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -143,7 +144,7 @@ fn memory_bytes(pid: u32) -> anyhow::Result<u64> {
     Ok(kib.parse::<u64>()? * 1024)
 }
 
-/// The clients of both groups on one host, on one thread.
+/// The flooding clients of both node groups on one host. They share one thread.
 struct Callers {
     host: &'static str,
     namespace: String,
@@ -177,7 +178,8 @@ impl Callers {
     }
 }
 
-/// One client after another, each of which submits at its own pace, whatever it hears and however long that takes.
+/// A source of open-loop load: its clients submit at a fixed rate, regardless of the responses and their
+/// latency.
 struct Caller {
     group: &'static str,
     name: String,

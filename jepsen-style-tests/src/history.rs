@@ -1,10 +1,17 @@
-//! What a run leaves behind: JSON lines that can be checked again at any time, offline.
+//! The file formats of a test run: JSON lines that the checker can analyze offline at any time.
 //!
-//! All times are nanoseconds of the one machine's monotonic clock, so that order across processes is exact. A run's
-//! directory holds `history.jsonl` (operations of clients), `exec.jsonl` (what TaskTrackers saw), `effects.jsonl` (what
-//! the fenced outside store accepted), `heard.jsonl` (what handlers of feedback heard), `saves.jsonl` (what FailStores
-//! kept), `nemesis.jsonl` (faults), `digests.jsonl` (of the nodes' tables, once healed), `nodes/<name>/log.jsonl` (what that
-//! node applied, as it exported it) and `run.json` (what was run).
+//! All times are nanoseconds on the host's monotonic clock, so the order of events across processes is exact.
+//! The directory of a test run contains:
+//!
+//! - `history.jsonl`: client operations.
+//! - `exec.jsonl`: executions, as the TaskTrackers observed them.
+//! - `effects.jsonl`: writes to the external fenced store.
+//! - `heard.jsonl`: feedback that handlers received.
+//! - `saves.jsonl`: submissions through FailStores.
+//! - `nemesis.jsonl`: faults.
+//! - `digests.jsonl`: digests of each node's tables after all faults were healed.
+//! - `nodes/<name>/log.jsonl`: the log entries that the node applied, from its log export.
+//! - `run.json`: the parameters of the test run.
 
 use serde::{Deserialize, Serialize};
 
@@ -95,7 +102,7 @@ pub(crate) struct Effect {
     pub(crate) max_seen: u64,
 }
 
-/// One line of `heard.jsonl`: a handler of a JobClient heard how a run ended.
+/// One line of `heard.jsonl`: a JobClient's handler received the final state of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Heard {
     pub(crate) t: u64,
@@ -171,7 +178,7 @@ pub(crate) enum FaultOutcome {
     Indeterminate,
 }
 
-/// One line of `nodes/<name>/log.jsonl`: an entry as that node applied it.
+/// One line of `nodes/<name>/log.jsonl`: a log entry as that node applied it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Applied {
     pub(crate) index: u64,

@@ -1,4 +1,4 @@
-//! One JobTracker: its host, its disk, its process, and all that a nemesis may do to them.
+//! Controls one JobTracker: its host, disk and process, and the faults that a nemesis can inject into them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -45,6 +45,7 @@ pub(crate) struct JobTracker {
     faults: Arc<FaultRecord>,
 }
 
+/// The current process of a JobTracker, and whether its exit is expected.
 #[derive(Debug)]
 struct Life {
     process: Arc<Process>,

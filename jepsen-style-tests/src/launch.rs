@@ -1,4 +1,4 @@
-//! A run as a process of its own, and what it left: for commands that start many.
+//! Starts `jst run` as a child process and reads its results. Subcommands that perform many test runs use it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::nemesis::Family;
 use crate::summary::Summary;
 use crate::workload::Workload;
 
-/// What is to be run.
+/// The parameters of a test run in a child process.
 #[derive(Clone, Debug)]
 pub(crate) struct Launch {
     pub(crate) workload: Workload,
@@ -28,7 +28,7 @@ pub(crate) struct Launch {
     pub(crate) write_back: bool,
 }
 
-/// What came of it.
+/// The result of a test run in a child process.
 #[derive(Debug)]
 pub(crate) struct Ran {
     /// Unknown, too, if it did not come to its end.

@@ -1,4 +1,5 @@
-//! JobClients that listen, on the SDK: handlers that write down what they heard, and of which some fail at first.
+//! JobClients that receive feedback through the SDK. Their handlers record each item, and some handlers fail
+//! at first.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ pub(crate) const EARS: &str = "ears";
 /// One run in so many fails at first, and one of those again.
 const FAILS_ONE_IN: u64 = 4;
 
-/// One JobClient in a namespace of clients.
+/// One JobClient that receives feedback in a client namespace.
 pub(crate) struct Listener {
     pub(crate) host: &'static str,
     pub(crate) namespace: String,

@@ -1,4 +1,4 @@
-//! `jst`: real clusters under faults, checked exactly.
+//! `jst`: Jepsen-style tests that inject faults into real Raftsman clusters and check the recorded histories.
 
 mod act;
 mod admin;
@@ -16,7 +16,6 @@ mod damage;
 mod delay;
 mod disk;
 mod doctor;
-mod edn;
 mod effects;
 mod failpoints;
 mod flood;
@@ -61,7 +60,7 @@ use workload::Workload;
 /// The exit code of a run that shows neither that all is well nor that something is wrong.
 const UNKNOWN: u8 = 2;
 
-/// Runs real clusters under faults and checks what they did.
+/// Injects faults into real Raftsman clusters and checks the recorded histories.
 #[derive(clap::Parser, Debug)]
 #[command(name = "jst")]
 struct Jst {
@@ -71,26 +70,25 @@ struct Jst {
 
 #[derive(clap::Subcommand, Debug)]
 enum Command {
-    /// One cluster under faults. Needs root, and a binary of Raftsman.
+    /// Run one workload on a cluster while injecting faults. Requires root and a `raftsman` binary.
     Run(RunArgs),
-    /// One run after another with different seeds, and a row for them in a table.
+    /// Repeat test runs with consecutive seeds, and append a summary row to a table.
     Soak(soak::Soak),
-    /// Plants each bug and looks whether the tests see it; exit code 1 is a miss.
+    /// Enable each planted bug and verify that the tests detect it. Exits with 1 if a bug is missed.
     Planted(hunt::Planted),
-    /// Some minutes of all of it, drawn from a seed: exit code 0 if nothing failed.
+    /// Run a seeded sample of cluster tests, failpoints and planted bugs. Exits with 0 if nothing failed.
     Ci(ci::Ci),
-    /// Panics at every failpoint of the product, and judges what the cluster made of it.
+    /// Trigger a panic at every failpoint and check the resulting histories.
     Failpoints(failpoints::Failpoints),
-    /// Short runs with a damaged file, a lagging node and a leader restart: exit code 0 if nothing was lost. Needs no root.
+    /// Run short tests with a damaged file, a lagging node and a leader restart. Exits with 0 if nothing was
+    /// lost. Does not require root.
     Damage(damage::Campaign),
-    /// Judges a run's directory: exit code 0 is valid, 1 invalid, 2 unknown.
+    /// Check the history of a finished test run. Exits with 0 if it is valid, 1 if invalid and 2 if unknown.
     Check(check::Check),
-    /// Writes a run's history as EDN, for the checkers of Jepsen.
-    ExportEdn(edn::ExportEdn),
     Fuzz(fuzz::Fuzz),
-    /// Tries which faults this machine allows.
+    /// Report which nemeses this host supports.
     Doctor,
-    /// Takes away what runs that were killed left on this machine.
+    /// Remove the namespaces, mounts and processes that killed test runs left behind.
     Clean,
     #[command(hide = true)]
     TestTracker(test_tracker::TestTracker),
@@ -100,36 +98,39 @@ enum Command {
 
 #[derive(clap::Args, Debug)]
 struct RunArgs {
+    /// The workload that the clients run.
     #[arg(long, value_enum)]
     workload: Workload,
-    /// Families of faults; those of the workload unless told.
+    /// Nemeses to enable, separated by commas. Default: those of the workload.
     #[arg(long, value_enum, value_delimiter = ',')]
     nemesis: Vec<Family>,
-    /// What all choices are drawn from; chance unless told.
+    /// Seed for all random choices. Default: a random seed.
     #[arg(long)]
     seed: Option<u64>,
-    /// Seconds under faults.
+    /// Duration of fault injection, in seconds.
     #[arg(long, default_value_t = 60)]
     time: u64,
-    /// The product.
+    /// Path of the `raftsman` binary. Default: the release build.
     #[arg(long, env = "JST_BINARY")]
     binary: Option<PathBuf>,
-    /// The release with which the JobTrackers begin, for `--nemesis upgrade`.
+    /// Path of the older release that the JobTrackers start with, for `--nemesis upgrade`.
     #[arg(long, env = "JST_RELEASED_BINARY")]
     released: Option<PathBuf>,
-    /// Where the run is kept; `runs/<workload>-<seed>` unless told.
+    /// Directory in which the test run is stored. Default: `runs/<workload>-<seed>`.
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// Switches off what a promise rests on; the checkers must say so.
+    /// Run a negative control: disable a safety mechanism, so that the checker must report a violation.
     #[arg(long, value_enum)]
     control: Option<Control>,
-    /// A fault that is told instead of drawn: `kill:at=1000,hold=0,aim=leader`; then none is drawn.
+    /// Inject this fault instead of a random schedule, for example `kill:at=1000,hold=0,aim=leader`. Can be
+    /// repeated.
     #[arg(long = "fault")]
     told: Vec<generator::schedule::Plan>,
-    /// Disks are written back every two seconds, whatever is synced: else what was not is all lost.
+    /// Write disks back every two seconds, even without fsync. Otherwise a power loss discards all unsynced
+    /// data.
     #[arg(long)]
     write_back: bool,
-    /// NAME=VALUE for the environment of the JobTrackers and the TaskTrackers.
+    /// Set an environment variable (NAME=VALUE) for the JobTrackers and TaskTrackers. Can be repeated.
     #[arg(long = "env")]
     environment: Vec<String>,
 }
@@ -179,7 +180,6 @@ fn act(command: Command) -> anyhow::Result<ExitCode> {
             Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
         }
         Command::Check(check) => check.run(),
-        Command::ExportEdn(export) => export.run().map(|()| ExitCode::SUCCESS),
         Command::Doctor => doctor(),
         Command::Clean => {
             let cleaned = place::clean()?;
@@ -291,8 +291,7 @@ mod tests {
     /// To run them takes root and minutes: `make jepsen` runs one of each kind.
     #[test]
     fn every_command_that_the_pages_show_is_understood() {
-        let pages =
-            [include_str!("../README.md"), include_str!("../RESULTS.md"), include_str!("../fuzz/README.md")];
+        let pages = [include_str!("../README.md"), include_str!("../fuzz/README.md")];
         let pieces = pages.iter().flat_map(|page| page.split(['\n', '`', '#']));
         let shown: Vec<&str> = pieces.filter(|piece| piece.starts_with("jst ")).collect();
         assert!(shown.len() > 10, "{shown:?}");

@@ -1,5 +1,5 @@
-//! The network of a run: a namespace for each host, and one in the middle through which all packets go. So every rule
-//! lives outside the hosts that it cuts, and outside the machine's own network.
+//! The network of a test run: one namespace per host, and a router namespace that forwards all packets.
+//! Packet filter rules exist only in the router, so they change neither the hosts nor the real network.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -24,7 +24,7 @@ pub(crate) struct Host {
     pub(crate) ip: String,
 }
 
-/// Packets from the first host to the second.
+/// The direction from the first host to the second.
 pub(crate) type Way = (String, String);
 
 /// The hosts and the rules between them.
@@ -35,6 +35,7 @@ pub(crate) struct Network {
     rules: Mutex<Rules>,
 }
 
+/// The directions in which packets are currently blocked or randomly dropped.
 #[derive(Debug, Default)]
 struct Rules {
     closed: BTreeMap<Way, u32>,

@@ -1,6 +1,6 @@
-//! What a run puts on the machine, all of it under one name: namespaces `jst<id>-*`, images and mounts in
-//! `/tmp/jst-<id>`, processes in those namespaces. A guard takes it away again, also on a panic or Ctrl-C; `jst clean`
-//! does it for runs that were killed.
+//! Tracks the host resources of a test run under one id: the namespaces `jst<id>-*`, their processes, and the
+//! images and mounts in `/tmp/jst-<id>`. A guard removes them, even after a panic or Ctrl-C. `jst clean`
+//! removes those of killed runs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ const PREFIX: &str = "jst-";
 /// How often an unmount is tried while the kernel still lets go of a process that was killed.
 const UNMOUNT_TRIES: u32 = 50;
 
-/// Takes everything away when it is dropped.
+/// The host resources of one test run. Dropping it removes them.
 #[derive(Debug)]
 pub(crate) struct Place {
     id: String,

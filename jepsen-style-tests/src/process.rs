@@ -1,4 +1,5 @@
-//! A process of a run, inside the namespace of its host. It dies with the harness, whatever ends that.
+//! Runs a process in the network namespace of its host. The process is killed when the harness exits for any
+//! reason.
 
 use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::netns::Host;
 
-/// What is started, again and again.
+/// The command line and environment with which a process is started and restarted.
 #[derive(Clone, Debug)]
 pub(crate) struct Recipe {
     pub(crate) host: Host,

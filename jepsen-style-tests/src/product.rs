@@ -1,5 +1,4 @@
-//! What a binary of the product says of itself: which bugs can be planted in it, and where it can be made to panic. A
-//! shipped one knows neither.
+//! Queries a `raftsman` binary for its planted bugs and failpoints. A shipped binary has neither.
 
 use std::path::Path;
 
@@ -19,6 +18,7 @@ pub(crate) struct Bug {
     pub(crate) checker: String,
 }
 
+/// A failpoint, as the binary lists it.
 #[derive(Debug, Deserialize)]
 struct Place {
     name: String,

@@ -1,5 +1,5 @@
-//! Files of JSON lines that many tasks and threads append to. A line is stamped while the file is held, so that lines
-//! stand in the order of their times.
+//! Appends JSON lines to files that many tasks and threads share. Each line gets its timestamp while the file
+//! is locked, so the lines are in time order.
 
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
@@ -13,6 +13,7 @@ use serde::Serialize;
 use crate::history::{Fault, FaultEdge, FaultOutcome};
 use crate::stamp::monotonic_ns;
 
+/// A shared file of JSON lines.
 #[derive(Debug)]
 pub(crate) struct Record {
     file: Mutex<BufWriter<File>>,
@@ -45,14 +46,14 @@ impl Record {
     }
 }
 
-/// `nemesis.jsonl`.
+/// Writes `nemesis.jsonl`.
 #[derive(Debug)]
 pub(crate) struct FaultRecord {
     record: Record,
     next: AtomicU64,
 }
 
-/// One fault, from its start to its stop.
+/// A fault whose start has been recorded and whose end has not.
 #[derive(Debug)]
 pub(crate) struct Open<'a> {
     record: &'a FaultRecord,

@@ -1,5 +1,6 @@
-//! One run, from an empty machine to a directory that can be checked: boot, warm-up, faults, healing, drain, reading
-//! back through each JobTracker, a last loss of all power, reading back once more.
+//! `jst run`: performs one test run and leaves a directory for the checker. The phases are startup, warm-up,
+//! fault injection, healing, draining, final reads through each JobTracker, a power loss on all JobTrackers,
+//! and final reads again.
 
 use std::fs;
 use std::io;
@@ -48,7 +49,7 @@ const DRAIN_PATIENCE: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(250);
 const PAGE_ROWS: i32 = 500;
 
-/// What to run.
+/// The parameters of a test run.
 #[derive(Clone, Debug)]
 pub(crate) struct Order {
     pub(crate) workload: Workload,
@@ -289,7 +290,7 @@ fn options(order: &Order, families: &[Family], failpoints: Vec<String>) -> anyho
     Ok(Options { binary, settings, env, tracker_env, failpoints, releases, filesystem, groups, has_guests })
 }
 
-/// The clients of one namespace, on one thread.
+/// The clients of one namespace. They share one thread.
 struct Crowd {
     host: &'static str,
     namespace: String,
@@ -346,7 +347,7 @@ pub(crate) async fn join(thread: std::thread::JoinHandle<anyhow::Result<()>>) ->
     thread.join().map_err(|_| anyhow::anyhow!("a client's thread panicked"))?
 }
 
-/// After the faults: what ends a run.
+/// The steps that complete a test run after fault injection.
 struct ClosingWords<'a> {
     cluster: &'a Arc<Cluster>,
     shared: &'a Arc<Shared>,

@@ -1,5 +1,5 @@
-//! `jst soak`: one run after another, each a process of its own with the next seed, and a row in a table for all of them
-//! together. Nothing stands there that the runs did not write down themselves.
+//! `jst soak`: repeats test runs with consecutive seeds, each in its own process, and appends one summary row
+//! to a table. The row contains only figures that the runs recorded.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -25,47 +25,48 @@ const FAMILIES: std::ops::RangeInclusive<usize> = 3..=5;
 /// The head of the table that rows are appended to.
 const HEAD: &str = "| began | commit | runs | operations | faults | verdicts |\n|---|---|---|---|---|---|\n";
 
-/// What to repeat.
+/// The arguments of `jst soak`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Soak {
-    /// No run begins after so many hours.
+    /// Start no new test run after this many hours.
     #[arg(long)]
     hours: f64,
-    /// The first seed; the others follow.
+    /// Seed of the first test run. Later runs count up from it.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Seconds under faults in each run.
+    /// Duration of fault injection in each test run, in seconds.
     #[arg(long, default_value_t = 60)]
     time: u64,
-    /// No more runs than this.
+    /// Maximum number of test runs.
     #[arg(long)]
     runs: Option<u64>,
-    /// The product.
+    /// Path of the `raftsman` binary. Default: the release build.
     #[arg(long, env = "JST_BINARY")]
     pub(crate) binary: Option<PathBuf>,
-    /// So many runs side by side.
+    /// Number of concurrent test runs.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// One workload only.
+    /// Use only this workload.
     #[arg(long, value_enum)]
     workload: Option<Workload>,
-    /// Among these families of faults; all that the machine allows unless told.
+    /// Nemeses to choose from, separated by commas. Default: all that this host supports.
     #[arg(long, value_enum, value_delimiter = ',')]
     nemesis: Vec<Family>,
-    /// The commit of the binary, for the row.
+    /// The binary's commit, which is recorded in the summary row.
     #[arg(long, default_value = "unknown")]
     commit: String,
-    /// Where the row is appended.
+    /// File to which the summary row is appended.
     #[arg(long, default_value = "runs/soaks.md")]
     results: PathBuf,
-    /// Where runs are kept; those that found nothing are removed unless `--keep`.
+    /// Directory in which the test runs are stored. Valid runs are removed unless `--keep` is given.
     #[arg(long, default_value = "runs")]
     dir: PathBuf,
+    /// Also keep the directories of valid test runs.
     #[arg(long)]
     keep: bool,
 }
 
-/// What all runs came to.
+/// The combined results of all test runs.
 #[derive(Debug, Default)]
 struct Total {
     runs: u64,
@@ -77,7 +78,7 @@ struct Total {
     families: BTreeMap<String, u64>,
 }
 
-/// What one run came to.
+/// The result of one test run.
 struct Outcome {
     name: String,
     dir: PathBuf,
@@ -209,14 +210,15 @@ impl Soak {
     }
 }
 
-/// One run to come.
+/// The workload and nemeses of a test run that has not started yet.
 #[derive(Debug)]
 pub(crate) struct Order {
     pub(crate) workload: Workload,
     pub(crate) families: Vec<Family>,
 }
 
-/// Deals families of faults: each comes as often as any other, in an order that is drawn from the soak's first seed.
+/// Deals nemeses like shuffled cards, so that all are used equally often. The first seed of the soak test
+/// determines the order.
 #[derive(Debug)]
 pub(crate) struct Deck {
     rng: Rng,

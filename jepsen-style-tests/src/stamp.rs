@@ -1,4 +1,4 @@
-//! The clocks of the machine. All that a run records is stamped with the monotonic one, which every process shares.
+//! Reads the host's clocks. All records of a test run use the monotonic clock, which every process shares.
 
 use rustix::time::{ClockId, clock_gettime};
 

@@ -1,5 +1,5 @@
-//! A JobClient with a FailStore, as a process of a run: it submits until it is stopped, dies when its host's clients are
-//! killed, and is started again on the same directory.
+//! Controls a JobClient process that has a FailStore. It submits jobs until it is stopped. When the clients
+//! of its host are killed, it is killed too and then restarted on the same directory.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! What a run was, in figures: `summary.json` beside its history, and what `jst soak` adds up.
+//! The statistics of one test run. They are stored in `summary.json` next to the history, and `jst soak` adds
+//! them up.
 
 use std::collections::BTreeMap;
 use std::fs;

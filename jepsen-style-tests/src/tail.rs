@@ -1,5 +1,6 @@
-//! What each JobTracker applied, told by itself: its log export is followed from the begin of a run to its end, since
-//! snapshots purge logs and only what is applied while somebody listens comes with replies and digests.
+//! Follows the log export of every JobTracker for the whole test run. Reading the log afterwards would not
+//! work: snapshots truncate it, and an entry includes replies and digests only if an export was open when it
+//! was applied.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ const MESSAGE_BYTES_MAX: usize = 64 << 20;
 const BETWEEN_TRIES: Duration = Duration::from_millis(100);
 const DIGEST_PATIENCE: Duration = Duration::from_secs(2);
 
-/// The tails of all JobTrackers.
+/// The log exports of all JobTrackers.
 #[derive(Debug)]
 pub(crate) struct Tails {
     /// Those of the guests come last.
@@ -35,6 +36,7 @@ pub(crate) struct Tails {
     tasks: Vec<JoinHandle<()>>,
 }
 
+/// The log export of one JobTracker.
 #[derive(Debug)]
 struct Tail {
     node: String,
@@ -44,7 +46,7 @@ struct Tail {
     last: AtomicU64,
 }
 
-/// One line of `digests.jsonl`: all JobTrackers were asked at the same moment of the run.
+/// One line of `digests.jsonl`. All JobTrackers are queried at the same point of the test run.
 #[derive(Debug, Serialize)]
 struct Digested<'a> {
     t: u64,

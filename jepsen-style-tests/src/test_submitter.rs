@@ -1,5 +1,5 @@
-//! `jst test-submitter`: a JobClient on the SDK that submits job after job through its FailStore, and writes down what it
-//! is answered. Each line goes to the kernel at once, so that it outlives the process.
+//! `jst test-submitter`: a JobClient that submits jobs through the SDK's FailStore and records each result.
+//! The file is unbuffered, so its lines survive a kill of the process.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -25,18 +25,18 @@ const SAVE_AFTER: Duration = Duration::from_millis(400);
 /// How long what is saved may take to be sent at the end, when all is healed.
 const DRAIN: Duration = Duration::from_secs(40);
 
-/// A JobClient of the harness.
+/// Runs a JobClient for the test harness.
 #[derive(clap::Args, Debug)]
 pub(crate) struct TestSubmitter {
-    /// Names it in what is written down.
+    /// Name of this client in the records.
     #[arg(long)]
     client: String,
-    /// JobTrackers, with commas between.
+    /// JobTracker addresses, separated by commas.
     #[arg(long)]
     addresses: String,
     #[arg(long)]
     fail_store: PathBuf,
-    /// Where it writes down what it is answered.
+    /// File in which submissions and their results are recorded.
     #[arg(long)]
     saves: PathBuf,
 }

@@ -1,5 +1,5 @@
-//! `jst test-tracker`: a TaskTracker on the SDK whose jobs do what their payload says, and which writes down what it
-//! sees. Each line goes to the kernel at once, so that it outlives the process.
+//! `jst test-tracker`: a TaskTracker, built on the SDK, that behaves as each job's payload specifies and
+//! records its executions. The file is unbuffered, so its lines survive a kill of the process.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -23,25 +23,25 @@ const WRITE_EVERY: Duration = Duration::from_millis(250);
 /// Above what a drain waits for a job that does not stop.
 const DRAIN: Duration = Duration::from_secs(5);
 
-/// A TaskTracker of the harness.
+/// Runs a TaskTracker for the test harness.
 #[derive(clap::Args, Debug)]
 pub(crate) struct TestTracker {
     #[arg(long)]
     group: String,
     #[arg(long)]
     identity: String,
-    /// JobTrackers, with commas between.
+    /// JobTracker addresses, separated by commas.
     #[arg(long)]
     addresses: String,
     #[arg(long)]
     concurrency: u32,
-    /// Of the FailStore.
+    /// Directory of the FailStore.
     #[arg(long)]
     data_dir: PathBuf,
-    /// Where it writes down what it sees.
+    /// File in which executions are recorded.
     #[arg(long)]
     exec: PathBuf,
-    /// The fenced store.
+    /// Socket of the fenced store.
     #[arg(long)]
     effects: PathBuf,
 }

@@ -1,4 +1,4 @@
-//! Limits on processor time, by control groups of version 1 or 2, whichever this machine has.
+//! Limits CPU time with cgroups v1 or v2, whichever the host provides.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use anyhow::Context as _;
 const ROOTS: [&str; 2] = ["/sys/fs/cgroup/cpu", "/sys/fs/cgroup"];
 const PERIOD_US: u32 = 100_000;
 
-/// A group in which processes are short of processor time.
+/// A cgroup that limits the CPU time of its processes.
 #[derive(Debug)]
 pub(crate) struct Cpu {
     root: PathBuf,

@@ -1,4 +1,4 @@
-//! A TaskTracker of a run: its host, its process, and what a nemesis may do to it.
+//! Controls one TaskTracker: its host and process, and the faults that a nemesis can inject into them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,6 +34,7 @@ pub(crate) struct Tracker {
     faults: Arc<FaultRecord>,
 }
 
+/// The current process of a TaskTracker, and whether its exit is expected.
 #[derive(Debug)]
 struct Life {
     process: Arc<Process>,
@@ -48,7 +49,7 @@ pub(crate) struct Identity<'a> {
     pub(crate) name: &'a str,
 }
 
-/// Where things are.
+/// The addresses, paths and environment variables that a TaskTracker is started with.
 #[derive(Clone, Debug)]
 pub(crate) struct Surroundings<'a> {
     /// Client addresses of the JobTrackers, with commas between.

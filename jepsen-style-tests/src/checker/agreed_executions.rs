@@ -1,5 +1,5 @@
-//! **Every execution that a TaskTracker ever saw is in the agreed log**: nothing is pushed before it is committed. It is
-//! begun once. And a dispatch is in order: a run that is due, to its node group, within free slots.
+//! Rule L2: every execution that a TaskTracker observed is in the committed log and starts only once. Every
+//! dispatch is of a due run, goes to the run's node group, and fits into a free slot.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The logs of all nodes as one. **Promise: every node applied the same commands, got the same replies, and had the same
-//! digest at the same index.**
+//! Merges the logs of all nodes into one. Also checks rule A1: at each index, every node applied the same
+//! commands, produced the same replies and had the same digest.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +28,7 @@ pub(crate) struct Entry {
     pub(crate) commands: Vec<Logged>,
 }
 
+/// A command in the log, with its reply if a node exported one.
 #[derive(Clone, Debug)]
 pub(crate) struct Logged {
     pub(crate) command: Command,
@@ -35,7 +36,7 @@ pub(crate) struct Logged {
     pub(crate) reply: Option<Reply>,
 }
 
-/// The first that was said of one index, and by whom.
+/// The first export of a log index, and the node that produced it.
 struct Said<'a> {
     node: &'a str,
     term: u64,

@@ -1,11 +1,13 @@
-//! **After a flood all is as before**: the JobTrackers give back the memory, close the files and connections, and answer as
-//! quickly. The best of the measurements after it counts: other work on the machine comes and goes, and what leaks stays.
+//! Rule O3: after a flood, the JobTrackers' memory, open files, connections and latency return to about their
+//! earlier levels. The best measurement after the flood counts, because noise from the host is temporary and
+//! a leak is not.
 
 use super::case::Case;
 use super::finding::Finding;
 use crate::history::{Flood, Usage};
 
-/// A quantity, and what it may be afterwards, by what it was and how many changes were made meanwhile.
+/// A measured quantity and its limit after the flood. The limit depends on the earlier value and on the
+/// number of changes made since.
 struct Quantity {
     what: &'static str,
     of: fn(&Usage) -> u64,

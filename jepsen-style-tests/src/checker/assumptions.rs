@@ -1,5 +1,5 @@
-//! **The evidence is whole and well-formed**: what all other rules stand on. Whatever is wrong here is the harness's
-//! fault or the machine's, so it makes a run unknown, not invalid.
+//! Rule A0: the recorded evidence is complete and well-formed. All other rules depend on this. A problem here
+//! is caused by the harness or the host, so the verdict is unknown rather than invalid.
 
 use std::collections::BTreeSet;
 

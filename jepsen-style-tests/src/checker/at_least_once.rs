@@ -1,5 +1,5 @@
-//! **What was acknowledged is executed**, at least once, unless it was cancelled, replaced or skipped by its own policy;
-//! it ends; and it is not tried more often than its retries and reclaims allow.
+//! Rule B4: every acknowledged job is executed at least once, unless it was cancelled, replaced or skipped by
+//! its own policy. It finishes, and it has no more attempts than its retries and reclaims allow.
 
 use std::collections::{BTreeMap, BTreeSet};
 

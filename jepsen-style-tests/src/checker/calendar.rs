@@ -1,5 +1,6 @@
-//! The checker's own reading of schedules: six or seven Quartz fields in any zone, and grids. Slow and simple on purpose:
-//! it looks at every second. Where the zone changes its offset it does not judge.
+//! The checker's independent evaluator of schedules: Quartz expressions with six or seven fields in any time
+//! zone, and fixed intervals. It tests every second, which is slow but simple. Times around a change of the
+//! zone's UTC offset are not checked.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -63,6 +64,7 @@ pub(super) fn grid_instants(first: i64, every: i64, count: Option<u64>, until: i
     grid.take(count).take_while(|at| *at <= until).collect()
 }
 
+/// The parsed fields of a cron expression.
 struct Fields {
     seconds: Vec<bool>,
     minutes: Vec<bool>,

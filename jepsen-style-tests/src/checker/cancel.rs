@@ -1,5 +1,5 @@
-//! **Cancel answers exactly**, told from the log: after CANCELLED or CANCEL_REQUESTED nothing more of the job is
-//! dispatched, and each answer is the one that the log dictates at its place.
+//! Rules C1 and C3, checked against the log: no run of a job is dispatched after CANCELLED or
+//! CANCEL_REQUESTED, and each cancel result matches the job's state at that log position.
 
 use super::case::Case;
 use super::command::{JobRef, JobType};

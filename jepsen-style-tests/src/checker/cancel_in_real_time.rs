@@ -1,6 +1,6 @@
-//! **A run that was answered CANCELLED is never begun**, before or after, by anybody: no zombie excuses it. Told from the
-//! answers and from what TaskTrackers saw; the log says only which executions were of runs that were over before: those of
-//! a revision that had been replaced.
+//! Rule C2: a run whose cancel returned CANCELLED never starts, before or after the cancel, even on a zombie
+//! TaskTracker. The rule compares client results with the TaskTrackers' records. It uses the log only to
+//! exclude executions of revisions that had already been replaced.
 
 use super::case::Case;
 use super::finding::Finding;

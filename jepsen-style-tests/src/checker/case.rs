@@ -1,4 +1,4 @@
-//! What the rules look at: the evidence, and what is derived from it once for all of them.
+//! The input of all rules: the evidence, and the data that is derived from it once.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +10,7 @@ use super::trace::Trace;
 use super::words::{Id, RunRef};
 use crate::history::{Exec, FaultEdge, FaultOutcome};
 
+/// The evidence of a test run, with the merged log, operations, replay, trace and faults derived from it.
 #[derive(Debug)]
 pub(crate) struct Case<'a> {
     pub(crate) evidence: &'a Evidence,
@@ -26,7 +27,7 @@ pub(crate) struct Case<'a> {
     pub(crate) requests: BTreeMap<String, Vec<(u64, usize)>>,
 }
 
-/// One fault from its start to its end.
+/// One fault, from its start to its end.
 #[derive(Clone, Debug)]
 pub(crate) struct Window {
     pub(crate) what: String,

@@ -1,5 +1,5 @@
-//! **Who asks for too much is told so**: in time, as an error of the catalogue, and with when to come again. Judged by the
-//! calls of those who flood the cluster, each of which was made once.
+//! Rule O1: excess requests are rejected promptly, with a documented error reason and a retry delay. The rule
+//! checks the calls of the flooding clients, which never retry.
 
 use super::case::Case;
 use super::finding::Finding;

@@ -1,4 +1,5 @@
-//! What the agreed log says, as the export writes it. More fields than these are welcome; these are needed.
+//! The commands of the log, as the log export writes them. Only the fields that the checker needs are
+//! declared; others are ignored.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -141,7 +142,7 @@ pub(crate) enum JobRef {
     Key { node_group: String, task_id: String },
 }
 
-/// Suspend, resume, trigger or delete.
+/// The arguments of a suspend, resume, trigger or delete command.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(crate) struct OnJob {
     pub(crate) request: Option<Request>,
@@ -209,7 +210,7 @@ pub(crate) struct JobPlan {
     pub(crate) ended: bool,
 }
 
-/// Instants that a plan goes over, both ends included.
+/// A range of occurrences that a plan skips, including both ends.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
 pub(crate) struct Skipped {
     #[serde(alias = "from")]

@@ -1,5 +1,5 @@
-//! **The run exercised something**: operations that were answered, also under faults, executions, and the faults that
-//! were asked for. A run that did nothing proves nothing; it is unknown, and that fails.
+//! Rule X1: the test run completed operations, also during faults, executed jobs, and injected the requested
+//! faults. Otherwise it proves nothing, so its verdict is unknown, which counts as a failure.
 
 use std::collections::BTreeMap;
 

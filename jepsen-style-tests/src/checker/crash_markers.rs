@@ -1,4 +1,5 @@
-//! **No node panics or ends by itself**, except where a dead disk or a failpoint were meant to end it.
+//! Rule X2: no node panics or exits unexpectedly. Exits caused by an injected disk failure or a failpoint are
+//! expected.
 
 use super::case::Case;
 use super::finding::Finding;

@@ -1,4 +1,5 @@
-//! All that a run left behind, in memory. Who loads it from a directory, or records it in a simulation, is not known here.
+//! All records of a test run, in memory. The checker does not depend on whether they were loaded from a
+//! directory or produced by a simulation.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! **Who asked for it hears how each run ended**: each at least once by the end, with the fate that the log gave it, none of
-//! a run that did not end, and acknowledged only after a handler had succeeded.
+//! Rule B5: a client that requested feedback receives the final state of each run at least once, and that
+//! state matches the log. No feedback is delivered for an unfinished run, and feedback is acknowledged only
+//! after a handler has succeeded.
 
 use std::collections::BTreeSet;
 

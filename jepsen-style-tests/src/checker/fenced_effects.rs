@@ -1,5 +1,5 @@
-//! **The fencing token fences**: what an outside store accepted of a run never comes from an older execution than what
-//! it had accepted before. A zombie is free to try.
+//! Rule L3: the external store never accepts a write for a run from an older execution than one it has
+//! already accepted. A zombie TaskTracker may attempt such a write.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! What a rule found. Any violation makes it invalid; else anything that could not be judged makes it unknown.
+//! The result of one rule. Any violation makes the verdict invalid. Otherwise, anything that could not be
+//! checked makes it unknown.
 
 use std::collections::BTreeMap;
 

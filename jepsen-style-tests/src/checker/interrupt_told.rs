@@ -1,5 +1,6 @@
-//! **After CANCEL_REQUESTED the TaskTracker is told** to stop what executes: within a second while nothing disturbs it,
-//! and again by the next leader or on the next connection, so that it is told at the latest when all is calm.
+//! Rule C4: after CANCEL_REQUESTED, the TaskTracker is asked to stop the execution. Without faults this takes
+//! at most one second. A new leader or connection repeats the interrupt, so it arrives at the latest when the
+//! faults are healed.
 
 use super::case::Case;
 use super::finding::Finding;

@@ -1,5 +1,6 @@
-//! **A result that a TaskTracker has is reported**: when its runner ended, sooner or later a completion of that execution
-//! is in the log, accepted or stale, or it was given back; also through kills of the TaskTracker, which keeps it on disk.
+//! Rule F1: a TaskTracker reports every result. After a runner finishes, the log eventually contains a
+//! completion of that execution (accepted or stale) or its return to the cluster. This also holds if the
+//! TaskTracker is killed, because it stores results on disk.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! **When all is healed, all works again**: a leader within seconds, writes and reads through each node, everything
-//! drained, every node caught up.
+//! Rule V1: the cluster recovers after all faults are healed. It elects a leader within seconds, every node
+//! serves reads and writes, all jobs finish, and every node catches up.
 
 use super::case::Case;
 use super::finding::Finding;

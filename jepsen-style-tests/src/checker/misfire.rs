@@ -1,5 +1,6 @@
-//! **What was missed follows the job's policy**: once late, not at all, or the last so many, and never a stampede. An
-//! instant is missed when no tick came within `misfire_after` of it.
+//! Rule K4: missed occurrences follow the job's misfire policy. They run once late, are skipped, or the
+//! latest few are caught up; there is never an unbounded burst. An occurrence is missed if no tick came
+//! within `misfire_after` of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! What must hold of a run, judged from its evidence. Pure: no file, no clock, no code of the product. A promise a file.
+//! The checker: evaluates the rules against the evidence of a test run. It is pure, reads no files or clocks,
+//! and shares no code with Raftsman. Each rule, or group of related rules, has its own file.
 
 mod agreed_executions;
 mod agreed_log;
@@ -52,7 +53,7 @@ pub(crate) use operation::{Operation, Outcome};
 pub(crate) use trace::{End, Execution};
 pub(crate) use words::{Id, RunRef};
 
-/// One rule: its name, its promise in a sentence, and what judges it.
+/// One rule: its code, its name, the guarantee that it checks, and the function that checks it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rule {
     pub(crate) id: &'static str,
@@ -61,199 +62,209 @@ pub(crate) struct Rule {
     judge: fn(&Case<'_>) -> Finding,
 }
 
-/// In the order of the table in the method.
+/// All rules, in the order of the table in README.md.
 pub(crate) const RULES: &[Rule] = &[
     Rule {
         id: "A0",
-        name: "assumptions",
-        promise: "the evidence is whole and well-formed",
+        name: "complete evidence",
+        promise: "the recorded evidence is complete and well-formed",
         judge: assumptions::judge,
     },
     Rule {
         id: "A1",
-        name: "logs agree",
-        promise: "every node applied the same commands, with the same replies and the same digests",
+        name: "log agreement",
+        promise: "all nodes applied the same commands, with the same replies and digests",
         judge: |case| case.log.judge(case.evidence),
     },
     Rule {
         id: "A2",
-        name: "strict order",
-        promise: "every answer is what the log dictates, and the log respects real time",
+        name: "strict serializability",
+        promise: "every response matches the log, and the log order respects real time",
         judge: strict_order::judge,
     },
     Rule {
         id: "A3",
-        name: "per-job order",
-        promise: "every job is linearizable by itself, told without the log",
+        name: "linearizability",
+        promise: "the operations on each job are linearizable, checked without the log",
         judge: per_job_order::judge,
     },
     Rule {
         id: "B1",
-        name: "nothing lost",
-        promise: "what was acknowledged is kept, and nothing is there that nobody asked for",
+        name: "durability",
+        promise: "every acknowledged job is stored, and every stored job was submitted",
         judge: nothing_lost::judge,
     },
     Rule {
         id: "B2",
-        name: "once per request",
-        promise: "a request is done once, whichever node it was sent to how often",
+        name: "idempotency",
+        promise: "a request takes effect once, even if it is retried on other nodes",
         judge: once_per_request::judge,
     },
     Rule {
         id: "B3",
-        name: "one result",
-        promise: "a run ends by one completion of the execution that had it",
+        name: "single result",
+        promise: "a run finishes with exactly one completion, from its current execution",
         judge: one_result::judge,
     },
     Rule {
         id: "B4",
         name: "at least once",
-        promise: "what was acknowledged is executed and ends",
+        promise: "every acknowledged job is executed and finishes",
         judge: at_least_once::judge,
     },
     Rule {
         id: "B5",
-        name: "feedback",
-        promise: "who asked for it hears how each run ended, and acknowledges what was handled",
+        name: "feedback delivery",
+        promise: "requested feedback is delivered for each run, and acknowledged only once handled",
         judge: feedback::judge,
     },
     Rule {
         id: "F1",
-        name: "kept results",
-        promise: "a result that a TaskTracker has is reported",
+        name: "result delivery",
+        promise: "a TaskTracker eventually reports the result of every finished execution",
         judge: kept_results::judge,
     },
     Rule {
         id: "F2",
-        name: "saved once",
-        promise: "what a JobClient saved is there once and in its order",
+        name: "FailStore delivery",
+        promise: "jobs saved in a JobClient's FailStore reach the cluster once and in order",
         judge: saved_once::judge,
     },
     Rule {
         id: "C1",
         name: "cancel in the log",
-        promise: "after a cancel nothing more of the job is dispatched",
+        promise: "no run of a job is dispatched after the job is cancelled",
         judge: cancel::judge_log,
     },
     Rule {
         id: "C2",
         name: "cancel in real time",
-        promise: "a run that was answered CANCELLED is never begun",
+        promise: "a run never starts if its cancel returned CANCELLED",
         judge: cancel_in_real_time::judge,
     },
     Rule {
         id: "C3",
-        name: "cancel tells the truth",
-        promise: "each answer to a cancel is the one that the log dictates",
+        name: "cancel result",
+        promise: "each cancel result matches the job's state in the log",
         judge: cancel::judge_truth,
     },
     Rule {
         id: "C4",
-        name: "interrupt told",
-        promise: "after CANCEL_REQUESTED the TaskTracker is told to stop",
+        name: "interrupt delivery",
+        promise: "after CANCEL_REQUESTED, the TaskTracker is asked to stop the execution",
         judge: interrupt_told::judge,
     },
     Rule {
         id: "C5",
-        name: "suspended rests",
-        promise: "between a suspend and its resume nothing of the job is dispatched, and nothing of a deleted one",
+        name: "suspend and delete",
+        promise: "a deleted job is never dispatched, and a suspended job only on request",
         judge: suspend::judge,
     },
     Rule {
         id: "L1",
-        name: "one execution",
-        promise: "at most one execution can complete a run, and ids only rise",
+        name: "single execution",
+        promise: "at most one execution can complete a run, and execution ids only increase",
         judge: one_execution::judge,
     },
     Rule {
         id: "L2",
-        name: "agreed executions",
-        promise: "every execution that a TaskTracker saw was committed, due, and fit its slots",
+        name: "committed executions",
+        promise: "every observed execution was committed, was due and had a free slot",
         judge: agreed_executions::judge,
     },
     Rule {
         id: "L3",
-        name: "fenced effects",
-        promise: "the fencing token keeps older executions out",
+        name: "fencing",
+        promise: "the fencing token blocks writes from older executions",
         judge: fenced_effects::judge,
     },
     Rule {
         id: "L4",
-        name: "overlap explained",
-        promise: "two attempts at a run overlap only with a reason",
+        name: "overlapping attempts",
+        promise: "two attempts of a run overlap only if the older one could not be stopped",
         judge: overlap::judge,
     },
     Rule {
         id: "L5",
-        name: "no false death",
-        promise: "who is well loses no execution, and who is gone loses it in time",
+        name: "failure detection",
+        promise: "a healthy TaskTracker keeps its executions, and a failed one loses them in time",
         judge: no_false_death::judge,
     },
     Rule {
         id: "K1",
-        name: "cron instants",
-        promise: "every instant of a calendar has one fate",
+        name: "cron occurrences",
+        promise: "every occurrence of a cron job has exactly one final state",
         judge: periodic::judge_cron,
     },
     Rule {
         id: "K2",
-        name: "never early",
-        promise: "nothing begins before it is due",
+        name: "no early start",
+        promise: "no run starts before it is due",
         judge: punctual::judge_early,
     },
     Rule {
         id: "K3",
-        name: "late with reason",
-        promise: "what is late is late because of a fault or taken slots",
+        name: "late starts",
+        promise: "a run starts late only because of a fault or a lack of free slots",
         judge: punctual::judge_late,
     },
     Rule {
         id: "K4",
-        name: "misfire",
-        promise: "what was missed follows the job's policy",
+        name: "misfire policy",
+        promise: "missed occurrences follow the job's misfire policy",
         judge: misfire::judge,
     },
     Rule {
         id: "K5",
-        name: "repeat",
-        promise: "a count of n is n instants on one grid",
+        name: "repeat occurrences",
+        promise: "a job with a repeat count of n has n evenly spaced occurrences",
         judge: periodic::judge_repeat,
     },
     Rule {
         id: "Q1",
         name: "reads",
-        promise: "a read shows the job as it is, and a list all that match and nothing else",
+        promise: "a read returns the job's actual state, and a list exactly the matching jobs",
         judge: reads::judge,
     },
     Rule {
         id: "O1",
-        name: "clear refusals",
-        promise: "who asks for too much is told so in time, and when to come again",
+        name: "overload rejections",
+        promise: "excess requests are rejected promptly, with a retry delay",
         judge: clear_refusals::judge,
     },
     Rule {
         id: "O2",
-        name: "turns",
-        promise: "the jobs of a quiet node group do not wait for those of one that floods the cluster",
+        name: "fairness",
+        promise: "a node group that floods the cluster does not delay the jobs of a quiet one",
         judge: turns::judge,
     },
     Rule {
         id: "O3",
-        name: "as before",
-        promise: "after a flood memory, open files and the time for a submit are near what they were",
+        name: "overload recovery",
+        promise: "memory, open files and submit latency return to normal after a flood",
         judge: as_before::judge,
     },
     Rule {
         id: "V1",
         name: "liveness",
-        promise: "when all is healed, all works again",
+        promise: "the cluster recovers after all faults are healed",
         judge: liveness::judge,
     },
-    Rule { id: "X1", name: "coverage", promise: "the run exercised something", judge: coverage::judge },
-    Rule { id: "X2", name: "crash markers", promise: "no node panics", judge: crash_markers::judge },
+    Rule {
+        id: "X1",
+        name: "coverage",
+        promise: "the test run performed operations, executions and the requested faults",
+        judge: coverage::judge,
+    },
+    Rule {
+        id: "X2",
+        name: "no crashes",
+        promise: "no node panics or exits unexpectedly",
+        judge: crash_markers::judge,
+    },
 ];
 
-/// What one rule said of a run.
+/// A rule and its finding for one test run.
 #[derive(Debug)]
 pub(crate) struct Judged {
     pub(crate) rule: Rule,

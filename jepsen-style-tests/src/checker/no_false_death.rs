@@ -1,5 +1,6 @@
-//! **Nobody who is well loses an execution, and who is gone loses it in time.** An execution is taken back only after a
-//! fault; and of a TaskTracker that stands still for longer than the cluster's patience, while all else is well, it is.
+//! Rule L5: executions are reclaimed only after a fault, so a healthy TaskTracker loses none. If a
+//! TaskTracker stalls for longer than the session timeout while the cluster is otherwise healthy, its
+//! executions are reclaimed in time.
 
 use super::case::{Case, Window};
 use super::finding::Finding;

@@ -1,5 +1,5 @@
-//! **What was acknowledged is kept**: every job whose submit was answered is in the log and readable at the end, and
-//! nothing is there that nobody asked for.
+//! Rule B1: every job whose submit was acknowledged is in the log and can be read at the end. No job exists
+//! that was not submitted.
 
 use std::collections::{BTreeMap, BTreeSet};
 

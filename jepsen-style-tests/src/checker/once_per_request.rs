@@ -1,4 +1,4 @@
-//! **A request is done once**: however often and to whichever node it was sent, every try gets the first answer.
+//! Rule B2: a request takes effect once. Every retry gets the original result, on any node.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! **At any place of the log at most one execution can complete a run**, and execution ids, which are the fencing tokens,
-//! only rise. A job that relies on its previous cycle has at most one execution at all.
+//! Rule L1: at each log position, at most one execution can complete a run. Execution ids, which are the
+//! fencing tokens, only increase. A job that relies on its previous cycle has at most one execution across
+//! all its runs.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! **A result is recorded once**: a run ends by one completion, of the execution that had it; any other is stale,
-//! changes nothing, and is acknowledged all the same.
+//! Rule B3: a run finishes with exactly one completion, from its current execution. Any other completion is
+//! stale: it is acknowledged but changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! A history's lines paired into operations: what a client asked for, when, and what it was told.
+//! Pairs the invocations and completions of a history into operations, each with its request, times and
+//! result.
 
 use std::collections::BTreeMap;
 
@@ -45,6 +46,7 @@ pub(crate) enum Outcome {
     Unknown,
 }
 
+/// The result that a client received for an operation.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Answer {
     /// Not ok, or nothing that is checked.
@@ -68,7 +70,7 @@ pub(crate) struct Page {
     pub(crate) next: String,
 }
 
-/// One page of a job's ledger, which lists its runs.
+/// One page of a job's run history.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Ledger {
     pub(crate) rows: Vec<LedgerRow>,
@@ -76,7 +78,7 @@ pub(crate) struct Ledger {
     pub(crate) is_whole: bool,
 }
 
-/// A run, or a range of instants that were skipped.
+/// A run, or a range of skipped occurrences.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(crate) struct LedgerRow {
     pub(crate) planned: Option<At>,
@@ -91,7 +93,7 @@ impl LedgerRow {
     }
 }
 
-/// What a read showed of a job.
+/// A job as a read returned it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct JobSeen {
     pub(crate) id: Id,
@@ -111,6 +113,7 @@ impl JobSeen {
     }
 }
 
+/// A run as a read returned it.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(crate) struct RunSeen {
     #[serde(alias = "run_id", alias = "run")]

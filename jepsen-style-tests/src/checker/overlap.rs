@@ -1,6 +1,6 @@
-//! **Two attempts at a run overlap only with a reason**: the older TaskTracker was paused or starved, so that it could
-//! not stop itself in time, or it had told its runner to stop and was ignored. Being cut off is no excuse: who is cut off
-//! stops by itself before anybody else begins.
+//! Rule L4: two attempts of a run overlap only if the older TaskTracker was paused or starved of CPU and
+//! could not stop in time, or if its runner ignored the interrupt. A partition does not justify an overlap,
+//! because a disconnected TaskTracker must stop its executions before they start elsewhere.
 
 use std::collections::BTreeMap;
 
@@ -81,7 +81,7 @@ fn attempts<'a>(case: &'a Case<'_>) -> BTreeMap<&'a str, Vec<Attempt<'a>>> {
     all.into_iter().map(|(run, attempts)| (run, attempts.into_values().collect())).collect()
 }
 
-/// When each process of each TaskTracker was first and last seen.
+/// The first and last observation of each process of each TaskTracker.
 struct Processes<'a>(BTreeMap<&'a str, BTreeMap<u32, (u64, u64)>>);
 
 impl<'a> Processes<'a> {

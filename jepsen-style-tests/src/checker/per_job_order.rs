@@ -1,8 +1,9 @@
-//! **Every job is linearizable by itself**, told from what clients saw alone: the log and its positions are not looked at,
-//! so a log that lies is no help. For each job there must be one order of its operations that respects real time and in
-//! which each answer is right, with whatever the cluster did in between.
+//! Rule A3: the operations on each job are linearizable. The rule uses only the clients' history, so it does
+//! not depend on a correct log. For each job it searches for an order of operations that respects real time
+//! and explains every result, allowing for the cluster's own transitions in between.
 //!
-//! Just in time: an operation must have taken effect when its answer comes, and only then is that enforced (Lowe, 2017).
+//! The search uses just-in-time linearization (Lowe, 2017): an operation is forced to take effect only when
+//! its response arrives.
 
 mod life;
 
@@ -77,6 +78,7 @@ fn call(operation: &Operation, op: Op) -> Call {
     Call { req: operation.req.clone(), invoked: operation.invoked, ended, op }
 }
 
+/// The result of the search for a linearization.
 #[derive(Debug, PartialEq)]
 enum Found {
     AnOrder,

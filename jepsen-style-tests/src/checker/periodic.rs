@@ -1,9 +1,10 @@
-//! **Every instant of a schedule has one fate**: it is planned once, and it ran once or was skipped by its job's own rule.
-//! None is missed because a leader changed, none runs twice, and nothing runs that the schedule does not have. The
-//! instants are the checker's own: see `calendar`.
+//! Rules K1 and K5: every occurrence of a schedule is planned once, and either runs once or is skipped by the
+//! job's policy. A leader change loses none, and no run exists outside the schedule. The checker computes the
+//! expected occurrences itself; see `calendar`.
 //!
-//! What is due when a job is cancelled or replaced has its fate too. Fates are what executions and the model tell; and
-//! where the ledger of a job was read at the end, each must stand there.
+//! Occurrences that are due when a job is cancelled or replaced also need a final state. The final states
+//! come from the executions and the model. If the job's run history was read at the end, it must contain each
+//! of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
@@ -22,7 +23,7 @@ use super::words::{At, Id};
 /// How far beyond the end of a run plans are read.
 const HORIZON_MS: i64 = 3600 * 1000;
 
-/// One revision of a periodic job and the machine's time in which it counts.
+/// One revision of a recurring job, and the range of state machine time in which it applies.
 struct Era<'a> {
     id: Id,
     number: u64,

@@ -1,5 +1,5 @@
-//! **Nothing begins early, and late only for a reason.** By the machine's own clock, which no fault bends: the monotonic
-//! stamp of a beginning, set on the wall clock of the start of the run.
+//! Rules K2 and K3: no run starts early, and every late start has a cause. Start times use the host's
+//! monotonic clock, which no fault affects, anchored to the wall clock at the start of the test run.
 
 use super::case::Case;
 use super::command::JobType;

@@ -1,6 +1,6 @@
-//! **Reads show what is there**: a job as the model has it at the read's index, and a list exactly the jobs that match
-//! all of its filters, page by page in the order of their ids. A read that may be stale shows what was there at the index
-//! that it names, and of one JobTracker that was not disturbed in between no later read names an earlier index.
+//! Rule Q1: a read returns the job as the model has it at the read's index. A list returns exactly the jobs
+//! that match all its filters, page by page in id order. A stale read matches the index that it reports, and
+//! that index never decreases on a JobTracker unless a fault affected the node in between.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::operation::{Answer, JobSeen, Operation, Page};
 use super::reply::Fate;
 use super::words::Id;
 
-/// What comparing reads with the model has found so far.
+/// The results so far of comparing reads with the model.
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     pub(crate) gets: usize,

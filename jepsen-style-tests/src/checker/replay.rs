@@ -1,5 +1,5 @@
-//! The model replayed over the agreed log: where it agrees with the recorded replies it fills in those that no node
-//! exported, so that all later rules see what happened also around a power cut.
+//! Replays the merged log on the model. While the model agrees with the recorded replies, it supplies those
+//! that no node exported, so that the other rules can also check the entries around a power loss.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What became of the commands, as the export and the histories write it.
+//! The replies to commands, as the log export and the history write them.
 
 use std::fmt;
 
@@ -62,6 +62,7 @@ impl Reply {
     }
 }
 
+/// The result of submitting one job.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SubmitAnswer {
@@ -87,6 +88,7 @@ impl SubmitAnswer {
     }
 }
 
+/// The result of cancelling a job.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum CancelAnswer {
@@ -115,7 +117,7 @@ impl CancelAnswer {
     }
 }
 
-/// What became of a suspend, resume, trigger or delete.
+/// The result of a suspend, resume, trigger or delete.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ActAnswer {
@@ -172,7 +174,7 @@ impl ActAnswer {
     }
 }
 
-/// How a run ended.
+/// The final state of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fate {
     Succeeded,
@@ -209,6 +211,7 @@ impl<'de> Deserialize<'de> for Fate {
     }
 }
 
+/// Whether a completion was accepted or stale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum CompleteAnswer {
@@ -227,7 +230,7 @@ pub(crate) struct Push {
     pub(crate) reclaims: u64,
 }
 
-/// Why nothing was changed; what it is about stands beside the reason and is not compared.
+/// The reason why a command changed nothing. The details that accompany the reason are not compared.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 pub(crate) struct Refusal {
     pub(crate) reason: String,

@@ -1,7 +1,6 @@
-//! **What a JobClient promised is done once and in order**: a submission that was answered as accepted or as saved is in
-//! the cluster exactly once, whatever became of the JobTrackers and of the client's process; one that was not answered is
-//! there at most once; and of two submissions of one FailStore, the second of which began after the first was answered,
-//! the second is later in the log.
+//! Rule F2: a submission that a JobClient reported as accepted or saved reaches the cluster exactly once,
+//! despite any crash of the JobTrackers or the client. A submission without a result reaches it at most once.
+//! If one submission to a FailStore starts after another has returned, it is later in the log.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,11 @@
-//! **Every answer is what the log dictates, and the log respects real time.** With positions in the answers this is
-//! strict serializability of the whole history, not of one job at a time:
-//! - the command at an answer's position is that request, and its reply is that answer;
-//! - the model, replayed over the log, gives each reply; what reads show is in `reads`;
-//! - what ended before another began stands before it in the log; a read sees at least all of that;
-//! - what surely was not applied is not in the log.
+//! Rule A2: every response matches the log, and the log order respects real time. Responses include their log
+//! position, so this checks strict serializability of the whole history:
+//!
+//! - The command at a response's position is that request, and its reply is that response.
+//! - The model produces each reply when it replays the log. Rule Q1 checks the contents of reads.
+//! - An operation that finished before another started is earlier in the log, and a read sees all such
+//!   operations.
+//! - An operation that definitely failed is not in the log.
 
 use super::operation::{Answer, Operation, Outcome};
 use super::reply::{Reply, SubmitAnswer};

@@ -1,6 +1,6 @@
-//! **A suspended job rests, and what was deleted is gone**, told from the log: between a suspend and its resume nothing of
-//! the job is dispatched but what somebody asked for by hand meanwhile; after a delete nothing is. That each instant of
-//! the rest has its fate, too, is judged with the other instants.
+//! Rule C5, checked against the log: between a suspend and its resume, only manually requested runs of the
+//! job are dispatched. After a delete, none are. Rules K1 and K5 check the final states of the occurrences
+//! during a suspension.
 
 use super::case::Case;
 use super::finding::Finding;

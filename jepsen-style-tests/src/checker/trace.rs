@@ -1,4 +1,5 @@
-//! What the log's replies say of executions and jobs, read without the model: who got which run when, and how it ended.
+//! Derives the lifecycle of executions and jobs from the replies in the log, without the model: which
+//! TaskTracker got each run, when, and how the execution ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -110,7 +111,7 @@ impl JobTrace {
     }
 }
 
-/// From a suspend to its resume.
+/// The period from a suspend to its resume.
 #[derive(Debug)]
 pub(crate) struct Rest {
     pub(crate) from: Place,
@@ -120,7 +121,7 @@ pub(crate) struct Rest {
     pub(crate) asked: Vec<RunRef>,
 }
 
-/// Where in the log something stands.
+/// A position in the log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Place {
     pub(crate) index: u64,

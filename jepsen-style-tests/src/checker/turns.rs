@@ -1,6 +1,6 @@
-//! **Node groups take turns**: one that floods the cluster waits in a line of its own, and the jobs of a quiet one do not stand
-//! in it. How long that line is comes from the same run, where a slow machine makes it longer too; so the bound is a part of
-//! it, and no time.
+//! Rule O2: a node group that floods the cluster waits in its own queue and does not delay the jobs of a
+//! quiet group. The limit is a fraction of the flooding group's wait in the same test run, not a fixed time,
+//! so it scales with the speed of the host.
 
 use super::case::Case;
 use super::finding::Finding;

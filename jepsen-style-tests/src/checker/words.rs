@@ -1,4 +1,5 @@
-//! Ids, times and spans as histories and log exports write them. Read here anew: the checkers trust no code of the product.
+//! Parses the ids, times and durations in histories and log exports. The checker has its own parsers because
+//! it must not depend on Raftsman's code.
 
 use std::fmt;
 use std::str::FromStr;
@@ -101,7 +102,7 @@ impl<'de> Deserialize<'de> for RunRef {
     }
 }
 
-/// A moment of the wall clock, milliseconds since 1970; written as RFC 3339.
+/// A wall clock time in milliseconds since 1970, written as RFC 3339.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct At(pub(crate) i64);
 
@@ -134,7 +135,7 @@ impl<'de> Deserialize<'de> for At {
     }
 }
 
-/// A span in milliseconds: a number of them, or a text such as `500ms` or `30s`.
+/// A duration in milliseconds, written as a number or as text such as `500ms` or `30s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Span(pub(crate) i64);
 

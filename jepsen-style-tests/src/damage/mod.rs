@@ -16,21 +16,22 @@ use self::scenario::Reaction;
 /// From this many runs on, a campaign in which no leader repaired a node has tested nothing.
 const RUNS_FOR_COVERAGE: u64 = 5;
 
+/// The arguments of `jst damage`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Campaign {
-    /// The number of runs.
+    /// Number of test runs.
     #[arg(long, default_value_t = 5)]
     runs: u64,
-    /// The seed of the first run; the others count up from it.
+    /// Seed of the first test run. Later runs count up from it.
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// The number of runs at a time.
+    /// Number of concurrent test runs.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..))]
     jobs: u16,
-    /// The product.
+    /// Path of the `raftsman` binary. Default: the release build.
     #[arg(long, env = "JST_BINARY")]
     pub(crate) binary: Option<PathBuf>,
-    /// Where the data and logs of failed runs are kept.
+    /// Directory in which the data and logs of failed test runs are stored.
     #[arg(long, default_value = "runs")]
     dir: PathBuf,
 }

@@ -1,4 +1,5 @@
-//! What strangers do to a port. Each attack ends by itself within seconds and leaves nothing open.
+//! The kinds of malformed traffic that `jst fuzz` sends to a port. Each attack ends within seconds and closes
+//! its connections.
 
 use std::time::Duration;
 

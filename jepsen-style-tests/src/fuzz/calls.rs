@@ -1,4 +1,5 @@
-//! Calls of every method with messages that mean nothing, by a client that is otherwise right: what is answered.
+//! Calls every gRPC method with meaningless messages over a well-formed connection, and records the
+//! responses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -67,7 +68,7 @@ const PATIENCE: Duration = Duration::from_millis(300);
 /// Answers that are read of one call.
 const ANSWERS_READ: usize = 3;
 
-/// What calls were answered.
+/// The responses to the calls, counted by status code, and those that were incorrect.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     pub(super) by_code: BTreeMap<String, u64>,
@@ -75,7 +76,7 @@ pub(super) struct Answers {
     pub(super) wrong: BTreeMap<String, String>,
 }
 
-/// Bytes as they are.
+/// A gRPC codec that passes bytes through unchanged.
 #[derive(Clone, Copy, Debug, Default)]
 struct Raw;
 

@@ -1,4 +1,4 @@
-//! Bytes for a port that speaks HTTP/2: frames that are right, nearly right, and none at all.
+//! Generates bytes for an HTTP/2 port: valid frames, slightly malformed frames and noise.
 
 use fastrand::Rng;
 

@@ -1,8 +1,9 @@
-//! `jst fuzz`: strangers at both ports of a live node, and what it must still be afterwards.
+//! `jst fuzz`: sends malformed traffic to both ports of a running node, and checks the node afterwards.
 //!
-//! It lives, has not panicked, runs a job as quickly as before, gives back the memory and the files that the strangers made
-//! it take, and told each whole call that it refused why. What a stranger cannot reach, the consensus behind a peer's
-//! envelope, is not tried here but by the targets of `jepsen-style-tests/fuzz`.
+//! The node must still be running, must not have panicked, must run a job as quickly as before, and must
+//! release the memory and files that the traffic consumed. Every complete call that it rejected must have an
+//! error reason. The Raft messages inside a peer envelope are covered by the targets in
+//! `jepsen-style-tests/fuzz` instead.
 
 mod attacks;
 mod calls;
@@ -31,22 +32,22 @@ const FILES_KEPT_MAX: usize = 16;
 /// How long it may take to give back what it took.
 const SETTLE: Duration = Duration::from_secs(15);
 
-/// Tries both ports of a live node with what no client sends: exit code 0 if it bears it.
+/// Send malformed traffic to both ports of a temporary node. Exits with 0 if the node stays healthy.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Fuzz {
-    /// Seconds of attacks.
+    /// Duration of the attacks, in seconds.
     #[arg(long, default_value_t = 30)]
     seconds: u64,
-    /// What all choices are drawn from; chance unless told.
+    /// Seed for all random choices. Default: a random seed.
     #[arg(long)]
     seed: Option<u64>,
-    /// The product.
+    /// Path of the `raftsman` binary. Default: the release build.
     #[arg(long, env = "JST_BINARY")]
     pub(crate) binary: Option<PathBuf>,
-    /// Where the node keeps its data and its log; it must not be there yet.
+    /// Directory for the node's data and log. It must not exist yet.
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// Its client port; the peer port is the next one.
+    /// Client port of the node. The peer port is the next number.
     #[arg(long, default_value_t = 17_870)]
     port: u16,
 }

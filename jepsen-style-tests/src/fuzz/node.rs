@@ -1,4 +1,5 @@
-//! The node that is tried: `raftsman dev`, a whole product in one process, with a TaskTracker that runs `echo`.
+//! The node under test: `raftsman dev`, which runs a JobTracker and a TaskTracker for `echo` jobs in one
+//! process.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -25,7 +26,7 @@ pub(super) struct Node {
     pub(super) peer: String,
 }
 
-/// What a process holds.
+/// The memory and open files of a process.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Footprint {
     pub(super) memory_bytes: u64,

@@ -1,4 +1,4 @@
-//! What the cluster answered, as JSON in the history.
+//! Converts the cluster's responses to the JSON that the history records.
 
 use raftsman::wire::{Reason, pb};
 use serde_json::{Value, json};

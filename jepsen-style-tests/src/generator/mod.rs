@@ -1,4 +1,4 @@
-//! What is drawn from the seed: jobs, operations, and when which fault comes.
+//! Seeded generators for jobs, operations and the fault schedule.
 
 pub(crate) mod answer;
 pub(crate) mod schedule;

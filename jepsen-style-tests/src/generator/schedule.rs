@@ -1,8 +1,10 @@
-//! When which fault comes, drawn from the seed before the run begins. Whom it hits (`the leader`) is known only then.
+//! Generates the fault schedule from the seed before the test run starts. A target such as the leader is
+//! resolved only when the fault starts.
 //!
-//! Faults of one lane come one after another, those of different lanes overlap: a JobTracker is down while the network
-//! is slow and a TaskTracker sleeps. All that takes a JobTracker away is in one lane, so that no more than a minority is
-//! away unless that is the fault's point.
+//! Faults on the same track run one after another, and faults on different tracks overlap. For example, a
+//! JobTracker can be down while the network is slow and a TaskTracker is paused. All faults that make a
+//! JobTracker unavailable share one track, so a majority stays available unless the fault deliberately
+//! targets it.
 
 use std::time::Duration;
 
@@ -19,7 +21,7 @@ const GAP_MAX_S: f64 = 15.0;
 const KILLS: u8 = 5;
 const FIRST: Duration = Duration::from_millis(500);
 
-/// Whom a fault concerns, where several are possible.
+/// The nodes that a fault affects, if it has a choice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Aim {
     Leader,
@@ -28,7 +30,7 @@ pub(crate) enum Aim {
     All,
 }
 
-/// One fault to come.
+/// One fault in the schedule.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) family: Family,
@@ -41,6 +43,7 @@ pub(crate) struct Plan {
     pub(crate) measure: u32,
 }
 
+/// A group of faults that never overlap each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lane {
     JobTrackers,

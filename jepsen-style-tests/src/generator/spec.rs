@@ -1,4 +1,5 @@
-//! Jobs as the harness submits them, and the same as JSON in the history: the shape that the log export has.
+//! Builds the jobs that the harness submits, and their JSON form in the history, which matches the log
+//! export.
 
 use raftsman::wire::pb;
 use raftsman::wire::pb::job::Schedule;
@@ -9,7 +10,7 @@ use crate::stamp::{text_of_ns, wall_ns};
 /// The node group of all jobs of a run.
 pub(crate) const GROUP: &str = "work";
 
-/// What the TaskTracker of the harness does, as the payload tells it.
+/// The behavior that a job's payload requests from the test TaskTracker.
 #[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Work {
     /// How long it takes.

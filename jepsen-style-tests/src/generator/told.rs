@@ -1,5 +1,5 @@
-//! A fault that is told instead of drawn: `tracker-cut:at=4000,hold=5500,aim=leader,variant=1,measure=0`. Times are
-//! milliseconds; what is not said is 0, and the aim is the leader.
+//! Parses the `--fault` option, for example `tracker-cut:at=4000,hold=5500,aim=leader,variant=1,measure=0`.
+//! Times are in milliseconds. Numbers default to 0, and `aim` defaults to the leader.
 
 use std::fmt;
 use std::str::FromStr;

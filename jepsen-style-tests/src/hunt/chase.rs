@@ -1,4 +1,4 @@
-//! How each bug of the lane `process` is brought to show: the workload and the faults that lead to what it breaks.
+//! The workload and faults that expose each planted bug of the `process` suite.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use crate::generator::schedule::Plan;
 use crate::launch::Launch;
 use crate::workload::Workload;
 
-/// A run that must show a bug.
+/// A test run that must expose a planted bug.
 #[derive(Clone, Debug)]
 pub(super) struct Chase {
     workload: Workload,
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn every_bug_of_the_lane_has_a_chase_that_can_be_read() {
-        let page = include_str!("../../../docs/internals/planted-bugs.md");
+        let page = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/planted-bugs.md"));
         let rows: Vec<Vec<&str>> =
             page.lines().map(|line| line.split('|').map(str::trim).collect()).collect();
         let names =

@@ -1,4 +1,5 @@
-//! The lanes that need no processes, by their own commands: each prints a line for every bug that it looks for.
+//! Runs the planted bug suites that need no real cluster. Each has its own command, which prints one line per
+//! bug.
 
 use std::path::Path;
 use std::process::Stdio;

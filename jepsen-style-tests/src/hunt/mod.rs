@@ -1,5 +1,5 @@
-//! `jst planted`: every bug that the product can have is planted, one after another, and its checker must notice. The
-//! catalogue is the product's own. A bug that is missed is a hole in the tests.
+//! `jst planted`: enables each planted bug in turn and verifies that its checker detects it. The `raftsman`
+//! binary provides the list of bugs. A missed bug is a gap in the tests.
 
 mod chase;
 mod lanes;
@@ -22,30 +22,32 @@ const VARIABLE: &str = "RAFTSMAN_PLANTED_BUG";
 const RUNS_MAX: u64 = 2;
 const PROCESS: &str = "process";
 
-/// What to hunt for.
+/// The arguments of `jst planted`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Planted {
-    /// Only these; all unless told.
+    /// Test only this bug; can be repeated. Default: all bugs.
     #[arg(long = "bug")]
     bugs: Vec<String>,
-    /// Only those of these lanes: world, process, simulation.
+    /// Test only the bugs of these suites, separated by commas: world, process, simulation.
     #[arg(long = "lane", value_delimiter = ',')]
     lanes: Vec<String>,
-    /// Only the first so many of them in an order that the seed draws.
+    /// Test only this many bugs, chosen by the seed.
     #[arg(long)]
     some: Option<usize>,
+    /// Seed for all random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Each chase once more without its bug: it must be valid then.
+    /// Also repeat each cluster test without its bug. That test run must be valid.
     #[arg(long)]
     sound: bool,
-    /// The product with the feature `planted-bugs`.
+    /// Path of a `raftsman` binary built with the `planted-bugs` feature.
     #[arg(long, env = "JST_HURT_BINARY")]
     pub(crate) binary: Option<PathBuf>,
-    /// `raftsman-simulation` with the feature `planted-bugs`; without it that lane is skipped, which fails.
+    /// Path of a `raftsman-simulation` binary built with the `planted-bugs` feature. Without it the
+    /// simulation suite is skipped, which counts as a failure.
     #[arg(long, env = "JST_HURT_SIMULATION")]
     simulation: Option<PathBuf>,
-    /// Where the runs are kept.
+    /// Directory in which the test runs are stored.
     #[arg(long, default_value = "runs/planted")]
     dir: PathBuf,
 }

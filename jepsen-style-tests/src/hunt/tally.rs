@@ -1,4 +1,4 @@
-//! The table at the end of a hunt: caught and missed.
+//! The table of detected and missed bugs that `jst planted` prints at the end.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::product::Bug;
 /// How much of what is said fits on a line.
 const SAID_MAX: usize = 90;
 
-/// What became of one bug.
+/// The result of the search for one planted bug.
 #[derive(Clone, Debug)]
 pub(super) struct Caught {
     pub(super) runs: u64,
@@ -18,6 +18,7 @@ pub(super) struct Caught {
     pub(super) said: Option<String>,
 }
 
+/// The results for all planted bugs.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     rows: Vec<(Bug, Caught)>,

@@ -1,5 +1,5 @@
-//! Clients die while they wait for an answer. Nobody knows then what became of their requests, and who takes over sends
-//! them again, to another JobTracker, under the same ids.
+//! Kills clients while they wait for responses, which leaves the outcome of their requests unknown. Their
+//! replacements resend the requests to another JobTracker with the same ids.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -1,4 +1,4 @@
-//! The wall clock of one JobTracker jumps, and later jumps back.
+//! Makes the wall clock of one JobTracker jump, and resets it later.
 
 use super::Strike;
 use crate::clock::offset;

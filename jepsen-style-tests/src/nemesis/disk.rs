@@ -1,4 +1,4 @@
-//! Bad disks: full, dead, slow.
+//! Makes a disk fill up, fail or slow down.
 
 use std::time::Duration;
 

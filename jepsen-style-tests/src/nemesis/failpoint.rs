@@ -1,5 +1,5 @@
-//! A process panics between two steps of its own code, at a place that the product names. It is started anew with that
-//! place armed, brought to pass there, and started again without.
+//! Makes a process panic at a failpoint. The nemesis restarts the process with the failpoint enabled, drives
+//! it to that code, and restarts it again with the failpoint disabled.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ const LEADERLESS: Duration = Duration::from_millis(1500);
 /// Places that are passed all the time panic at a later pass.
 const PASSES_MAX: u32 = 30;
 
-/// What brings a JobTracker to pass there.
+/// The activity that makes a JobTracker reach a failpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
     /// What clients and TaskTrackers do anyhow.
@@ -77,7 +77,7 @@ pub(crate) fn wants_a_long_log(name: &str) -> bool {
     Way::to(name) == Way::Install
 }
 
-/// What became of one place in one strike.
+/// The result of one attempt to trigger a failpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Struck {
     pub(crate) name: String,

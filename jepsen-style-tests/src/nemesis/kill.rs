@@ -1,4 +1,4 @@
-//! The process dies; its memory is gone, its files are whole.
+//! Kills a JobTracker with SIGKILL. It loses its memory, but its files stay intact.
 
 use super::{Strike, names};
 

@@ -1,5 +1,5 @@
-//! The cluster becomes larger and smaller again while it works: two new JobTrackers come and vote, then two of the old ones
-//! go, and one old and two new ones carry on. Then the way back: those that went come with empty disks, as new ones.
+//! Changes the membership under load. Two new JobTrackers join as voters, and then two of the original three
+//! are removed. The change is then reversed: the removed nodes rejoin as new members with empty disks.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The faults, a family a file. Each is begun, held and undone by one future, and writes down when it did what.
+//! The nemeses, which inject faults. One future starts, holds and heals each fault, and records when it did
+//! so.
 
 mod client;
 mod clock;
@@ -32,55 +33,55 @@ use crate::jobtracker::JobTracker;
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub(crate) enum Family {
-    /// SIGKILL of a JobTracker.
+    /// Kill a JobTracker with SIGKILL.
     Kill,
-    /// SIGSTOP of a JobTracker, SIGCONT later.
+    /// Pause a JobTracker with SIGSTOP, and resume it later.
     Pause,
-    /// Loss of power: what was not flushed is gone.
+    /// Simulate a power loss, which discards unsynced data.
     Power,
-    /// Packets between hosts are dropped.
+    /// Drop all packets between some hosts.
     Partition,
-    /// SIGKILL of a TaskTracker.
+    /// Kill a TaskTracker with SIGKILL.
     TrackerKill,
-    /// SIGSTOP of a TaskTracker, longer than the cluster's patience half of the time.
+    /// Pause a TaskTracker with SIGSTOP. Half of the pauses exceed the session timeout.
     TrackerPause,
-    /// A TaskTracker loses all JobTrackers, or the leader only, or one direction.
+    /// Disconnect a TaskTracker from all JobTrackers, from the leader only, or in one direction.
     TrackerCut,
-    /// A second process with a TaskTracker's identity.
+    /// Start a second process with a TaskTracker's identity.
     TrackerTwin,
-    /// Some packets are lost.
+    /// Drop a fraction of the packets.
     Loss,
-    /// Packets are late.
+    /// Delay packets.
     Delay,
-    /// A disk has no room left.
+    /// Fill a disk.
     DiskFull,
-    /// A disk fails under a live process.
+    /// Make a disk fail while its process is running.
     DiskDead,
-    /// A disk takes few bytes a second.
+    /// Limit a disk's throughput.
     DiskSlow,
-    /// A JobTracker loses its disk and comes back empty.
+    /// Erase a JobTracker's disk and restart it empty.
     Wipe,
-    /// The files of a stopped JobTracker are damaged.
+    /// Damage the files of a stopped JobTracker.
     Corrupt,
-    /// The wall clock of a JobTracker jumps.
+    /// Make a JobTracker's wall clock jump.
     Clock,
-    /// SIGTERM and restart of one JobTracker after another.
+    /// Restart the JobTrackers one at a time with SIGTERM.
     Rolling,
-    /// One JobTracker after another becomes of the new release, of the old one again, and of the new one for good.
+    /// Perform a rolling upgrade, roll it back, and then upgrade permanently.
     Upgrade,
-    /// Two new JobTrackers come and vote, then two of the old ones go; later those return, and the new ones go.
+    /// Replace two JobTrackers with new voters, and later reverse the change.
     Members,
-    /// A JobTracker gets a tenth of a core.
+    /// Limit a JobTracker to a tenth of a core.
     CpuStarve,
-    /// A JobTracker is cut off and reached again, twice a second.
+    /// Disconnect and reconnect a JobTracker twice a second.
     Flap,
-    /// SIGKILL of the clients of a host while they wait; successors send their requests again.
+    /// Kill the clients of a host during their calls. Their replacements resend the requests.
     ClientKill,
-    /// Loss of power of a TaskTracker's host, with its FailStore.
+    /// Simulate a power loss on a TaskTracker's host, including its FailStore.
     TrackerPower,
-    /// Snapshots are small and frequent and the log is short: a setting for the whole run.
+    /// Use small, frequent snapshots and a short log for the whole test run.
     Snapshot,
-    /// A process panics at a place of its own code; needs a binary with the feature `failpoints`.
+    /// Make a process panic at a failpoint. Requires a binary built with the `failpoints` feature.
     Failpoint,
 }
 
@@ -188,7 +189,7 @@ impl Family {
     }
 }
 
-/// One fault under way.
+/// One fault that is being injected.
 struct Strike {
     cluster: Arc<Cluster>,
     plan: Plan,

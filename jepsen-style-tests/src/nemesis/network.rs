@@ -1,4 +1,4 @@
-//! The network is bad, but there: packets are lost, or late.
+//! Degrades the network by dropping or delaying some packets.
 
 use super::{Strike, names};
 use crate::cluster::{CLIENTS, TRACKERS};

@@ -1,4 +1,4 @@
-//! Packets between hosts are dropped, those of open connections too: nobody is told.
+//! Partitions the network by silently dropping packets between hosts, including those of open connections.
 
 use std::time::Duration;
 

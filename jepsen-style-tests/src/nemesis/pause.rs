@@ -1,4 +1,4 @@
-//! The process stands still and wakes up believing what it believed.
+//! Pauses a JobTracker with SIGSTOP, so that it later resumes with an outdated view of the cluster.
 
 use rustix::process::Signal;
 

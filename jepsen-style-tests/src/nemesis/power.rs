@@ -1,4 +1,4 @@
-//! Power is lost: the process is gone, and so is everything that no fsync had put on the disk.
+//! Simulates a power loss: kills the process and discards all data that it had not synced to disk.
 
 use super::{Strike, names};
 

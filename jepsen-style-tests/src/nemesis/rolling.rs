@@ -1,4 +1,4 @@
-//! A rolling restart: each JobTracker is told to stop, and comes back before the next one goes.
+//! Performs a rolling restart. Each JobTracker is stopped gracefully and restarted before the next one stops.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A JobTracker gets next to no processor time: it is alive, and late with everything.
+//! Starves a JobTracker of CPU time, so that it keeps running but does everything late.
 
 use anyhow::Context as _;
 

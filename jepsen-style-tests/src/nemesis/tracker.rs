@@ -1,4 +1,5 @@
-//! TaskTrackers: killed, paused until they are zombies, cut off, doubled.
+//! Injects faults into TaskTrackers: kills, pauses that turn them into zombies, partitions and duplicate
+//! identities.
 
 use std::sync::Arc;
 use std::time::Duration;

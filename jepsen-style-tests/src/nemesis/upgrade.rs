@@ -1,5 +1,6 @@
-//! A rolling upgrade under load: to the new release, back to the old one, to the new one again, and over the gate behind which
-//! no old one can follow; then each is restarted once more, to show that it comes back from there.
+//! Performs a rolling upgrade under load: upgrades, rolls back, upgrades again, and then raises the feature
+//! level, which rules out the old release. Finally it restarts each node to show that it can start at the new
+//! level.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! A JobTracker loses its disk. It comes back as somebody without a vote, and is put back into the cluster by hand.
+//! Erases a JobTracker's disk. The node restarts without a vote, and the nemesis adds it back to the cluster
+//! as an operator would.
 
 use std::time::Duration;
 

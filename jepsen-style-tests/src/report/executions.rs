@@ -1,5 +1,5 @@
-//! Who executed what when: the runs with most attempts, a row each. A bar is an attempt from its beginning to its end as
-//! its TaskTracker saw them; where nobody saw an end it fades.
+//! Plots the runs with the most attempts, one per row. Each bar is an attempt as its TaskTracker recorded it.
+//! A bar fades out if no end was recorded.
 
 use std::collections::BTreeMap;
 

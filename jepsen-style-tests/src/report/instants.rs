@@ -1,4 +1,4 @@
-//! Recurring jobs, a row each: when each instant was due, and when a run of it began.
+//! Plots recurring jobs, one per row: when each occurrence was due and when its run started.
 
 use std::collections::BTreeMap;
 

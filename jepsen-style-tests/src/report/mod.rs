@@ -1,5 +1,5 @@
-//! `report.html`: one file that shows a run without anything else at hand. What was judged stands first; below it the same
-//! time axis again and again: how fast, how slow, under which faults, by which leader, and who executed what.
+//! Generates `report.html`, a self-contained report of a test run. It shows the verdict, followed by plots of
+//! throughput, latency, faults, leaders and executions on a common time axis.
 
 mod executions;
 mod instants;

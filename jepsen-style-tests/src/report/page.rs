@@ -1,4 +1,5 @@
-//! The page around the plots: the verdict, how to run it again, the rules with their counts and examples, the faults.
+//! The HTML around the plots: the verdict, the command that repeats the test run, the rules with their counts
+//! and examples, and the faults.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,5 @@
-//! A little of SVG: a time axis that all plots share, shapes with a word on hovering, and nothing that needs a script.
+//! Minimal SVG helpers: a time axis that all plots share, and shapes with tooltips. The output needs no
+//! scripts.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,5 @@
-//! One row for the terms of the log, by the time of its entries, and one for each target of a fault.
+//! Plots a timeline with one row for the Raft terms, placed by the times of their log entries, and one row
+//! for each fault target.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! How many operations a second, by how they ended, and how long they took.
+//! Plots the operations per second by outcome, and their latency.
 
 use super::svg::{Axis, LEFT, Plot};
 use crate::checker::{Case, Operation, Outcome};

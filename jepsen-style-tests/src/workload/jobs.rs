@@ -1,4 +1,4 @@
-//! The jobs of each workload, drawn from the client's generator.
+//! Generates the jobs of each workload from the client's random number generator.
 
 use fastrand::Rng;
 use raftsman::wire::pb;

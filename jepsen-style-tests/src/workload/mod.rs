@@ -1,4 +1,4 @@
-//! What clients do during a run: which jobs, which calls, how often.
+//! The workloads: which jobs and calls the clients issue during a test run, and how often.
 
 mod jobs;
 mod player;
@@ -13,38 +13,41 @@ use crate::generator::schedule::{Aim, Plan};
 use crate::generator::spec::GROUP;
 use crate::nemesis::Family;
 
-/// A kind of run.
+/// The pattern of jobs and calls in a test run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub(crate) enum Workload {
-    /// One-shot jobs, single and in batches, resent to other JobTrackers, cancelled around their due time, read back.
+    /// One-shot jobs, submitted singly and in batches, resent to other JobTrackers, cancelled near their due
+    /// time and read back.
     Submit,
     /// Cron jobs that fire every second, with each misfire policy.
     Cron,
-    /// Long executions with fenced effects, runners that do not stop, jobs that kill their TaskTracker.
+    /// Long executions with fenced writes, runners that ignore interrupts, and jobs that kill their
+    /// TaskTracker.
     Executions,
     /// Repeating jobs, with and without an end.
     Repeat,
-    /// As `submit`, with small snapshots and JobTrackers that come back empty.
+    /// Like `submit`, with small snapshots and JobTrackers that rejoin with empty disks.
     SnapshotRejoin,
-    /// As `submit`, while JobTrackers are restarted one after another.
+    /// Like `submit`, during a rolling restart of the JobTrackers.
     Rolling,
-    /// Executions of half a minute and cancels of what executes: they outlast each patience of the cluster.
+    /// Executions of 30 seconds, which outlast every cluster timeout, and cancels of running jobs.
     Marathon,
     /// Jobs of all kinds at once.
     Mixed,
-    /// Lists with all filters together, page after page while the jobs change; some of them may be stale.
+    /// Paginated lists that combine all filters while the jobs change. Some of them are stale reads.
     Lists,
-    /// Jobs whose ends JobClients want to hear; some of their handlers fail at first.
+    /// Jobs that request feedback. Some feedback handlers fail at first.
     Feedback,
-    /// Jobs of all kinds suspended, resumed, triggered and deleted.
+    /// Jobs of all kinds that are suspended, resumed, triggered and deleted.
     Suspend,
-    /// JobClients with a FailStore, while all JobTrackers are away for a while and the JobClients die too.
+    /// JobClients with a FailStore, during outages of all JobTrackers and kills of the JobClients.
     FailStore,
-    /// Two node groups ask for three times what their TaskTrackers serve, while a third one is quiet; without other faults.
+    /// Two node groups submit three times as many jobs as their TaskTrackers can run, while a third is quiet.
+    /// No other faults are injected.
     Overload,
 }
 
-/// How often each class of operation comes, and how fast.
+/// The relative frequency of each class of operation, and the pace of operations.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mix {
     pub(crate) submit: u32,

@@ -1,4 +1,4 @@
-//! A client that plays a workload until it is told to stop.
+//! Drives one client through a workload until it is stopped.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -36,14 +36,14 @@ const TYPES: [pb::JobType; 4] =
 /// Operations aim at one of the jobs that were submitted last.
 const RECENT: usize = 60;
 
-/// The jobs that were acknowledged, by all clients of a run.
+/// The jobs that the cluster has acknowledged to any client of the test run.
 #[derive(Debug, Default)]
 pub(crate) struct Known {
     jobs: Mutex<Vec<Acknowledged>>,
     numbers: AtomicU64,
 }
 
-/// One of them.
+/// The identifiers of one acknowledged job.
 #[derive(Clone, Debug)]
 pub(crate) struct Acknowledged {
     pub(crate) task_id: String,
@@ -67,7 +67,7 @@ impl Known {
     }
 }
 
-/// One client with its workload.
+/// One client and its workload.
 #[derive(Debug)]
 pub(crate) struct Player {
     pub(crate) client: Client,

@@ -1,4 +1,5 @@
-//! Lies about what is looked up afterwards: ledgers, lists, stale reads, revisions that were replaced, the machine itself.
+//! Mutation tests for data that is read afterwards: run histories, lists, stale reads, replaced revisions and
+//! the state of the host.
 
 use serde_json::json;
 

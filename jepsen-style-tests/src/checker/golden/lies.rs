@@ -1,4 +1,5 @@
-//! An honest world is valid, whatever its seed; each lie about it is noticed, by the rule that is there for it.
+//! Mutation tests of the checker. The evidence of a correct cluster is valid for every seed, and each
+//! mutation of it is detected by the intended rule.
 
 use serde_json::{Value, json};
 
@@ -31,7 +32,7 @@ fn an_honest_world_is_valid_and_exercises_the_rules() {
     }
 }
 
-/// What is said of a run, and the rules of which at least all these must notice.
+/// A change that corrupts the evidence, and the rules that must detect it. Other rules may detect it too.
 pub(super) struct Lie {
     pub(super) says: &'static str,
     pub(super) noticed_by: &'static [&'static str],

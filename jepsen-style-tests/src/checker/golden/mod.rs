@@ -1,4 +1,4 @@
-//! Tests of the checkers: an oracle that never fires proves nothing.
+//! Tests of the checker itself, which show that every rule can detect a violation.
 
 mod late_lies;
 mod lies;

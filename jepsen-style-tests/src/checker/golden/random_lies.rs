@@ -1,5 +1,5 @@
-//! Lies drawn by chance: a reply turned over on all nodes, a line dropped, a beginning doubled, a stamp moved. Whatever is
-//! hit, the run is no longer valid.
+//! Random mutations of the evidence: a reply inverted on all nodes, a dropped line, a duplicated start or a
+//! shifted timestamp. After any of them, the test run must no longer be valid.
 
 use std::collections::BTreeMap;
 
@@ -36,6 +36,7 @@ fn a_random_lie_makes_no_run_valid() {
     assert!(SEED.is_some() || told.len() == LIES.len(), "not told at all: {told:?}");
 }
 
+/// A seeded random number generator that chooses what to mutate.
 struct Draw(u64);
 
 impl Draw {
@@ -50,6 +51,7 @@ impl Draw {
     }
 }
 
+/// Mutates the evidence and describes the change. Returns `None` if there is nothing to mutate.
 type Tell = fn(&mut Evidence, &mut Draw) -> Option<String>;
 
 const LIES: [(&str, Tell); 7] = [

@@ -1,5 +1,5 @@
-//! The product's stories are its contract by example: `src/machine/testdata`. The model, which shares no code with the
-//! product, must tell each of them in the same words: the replies, and what `show job` says of each run.
+//! Runs the state machine's scenarios (`src/machine/testdata`) against the checker's model. The model shares
+//! no code with Raftsman, and must produce the same replies and the same `show job` output for each run.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -63,6 +63,7 @@ fn the_model_tells_every_story_as_the_product_does() {
     assert!(stories >= 29 && replies >= 400 && shown >= 150, "{stories} {replies} {shown}");
 }
 
+/// The state of the model while it runs one scenario.
 #[derive(Default)]
 struct Story<'a> {
     name: &'a str,

@@ -1,6 +1,6 @@
-//! A small cluster that does everything right, drawn from a seed: its evidence must be found valid, and every lie about
-//! it must not. The model stands in for the machine, so what this proves is that rules fire, not that the model is right;
-//! the stories do that.
+//! A small, seeded fake cluster that behaves correctly. Its evidence must be valid, and every mutation of it
+//! must not be. It uses the model in place of the state machine, so it tests the rules; the scenarios test
+//! the model.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +26,7 @@ const TRACKERS: [&str; 2] = ["w1", "w2"];
 /// The TaskTracker of a node group that floods: one slot, and slow.
 const LOUD: &str = "w3";
 
+/// A correct cluster that produces evidence from a seed.
 pub(super) struct World {
     rng: u64,
     /// Milliseconds since the world began.

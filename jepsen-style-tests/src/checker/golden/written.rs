@@ -1,4 +1,4 @@
-//! Replies as the export writes them.
+//! Encodes replies in the JSON format of the log export.
 
 use serde_json::{Value, json};
 

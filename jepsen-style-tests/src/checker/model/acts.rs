@@ -1,4 +1,4 @@
-//! Acts on jobs: suspend, resume, trigger, delete, and a retry of the last dead run.
+//! Models the job actions: suspend, resume, trigger, delete, and the retry of the last dead run.
 
 use super::rhythm::Rhythm;
 use super::{Beyond, Model, Skip, State, Stop};
@@ -9,6 +9,8 @@ use crate::checker::words::{Id, RunRef};
 /// How many of the last runs a retry of the last dead one looks at.
 const LAST_RUNS_SEEN: u64 = 256;
 
+/// The result of an action or the reason for its rejection. The outer error means that the model cannot
+/// continue.
 type Acted = Result<Result<ActAnswer, &'static str>, Beyond>;
 
 impl Model {

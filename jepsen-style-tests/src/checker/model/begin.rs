@@ -1,4 +1,4 @@
-//! How jobs, runs, sessions and executions begin.
+//! Models the creation of jobs, runs, sessions and executions.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! How executions, runs and jobs end.
+//! Models how executions, runs and jobs finish.
 
 use super::{Beyond, Model, QUEUED, State, Stop};
 use crate::checker::command::{Action, Backoff, Completion, JobRef};

@@ -1,9 +1,11 @@
-//! The life of jobs, told a second time: small, plain, written from the contract, the stories and the promises, and not
-//! from the product's code. Replayed over the agreed log it must give every reply that the product gave.
+//! A reference model of the job lifecycle. It is written from the protocol, the scenarios and the guarantees,
+//! not from Raftsman's code. When it replays the merged log, it must produce every reply that Raftsman
+//! produced.
 //!
-//! What the contract leaves open is adopted from the recorded reply where that is one of the allowed ones: the numbers
-//! of new ids within an entry, and by which of its runs an ended job is judged. What it cannot follow (expiry, more due
-//! at once than an entry takes, chance in a delay) it says, and the replay ends as unknown.
+//! Where the specification allows several results, the model adopts the recorded one if it is allowed. This
+//! applies to the numbers of new ids within an entry, and to the run that determines a finished job's state.
+//! The model does not support expiry, more due runs than fit into one entry, or random delays. It reports
+//! these cases, and the verdict of the replay is then unknown.
 
 mod acts;
 mod begin;
@@ -22,7 +24,7 @@ use super::words::{Id, RunRef};
 use request::Requests;
 use rhythm::Rhythm;
 
-/// Why the model cannot go on.
+/// The reason why the model cannot continue.
 pub(crate) type Beyond = String;
 
 #[derive(Debug, Default)]
@@ -77,7 +79,7 @@ pub(crate) struct Job {
     settled: Vec<Settled>,
 }
 
-/// What became of an instant of a periodic job, or of a range of them.
+/// The outcome of one occurrence of a recurring job, or of a range of occurrences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Settled {
     first: i64,
@@ -115,6 +117,7 @@ impl Settled {
     }
 }
 
+/// The reason why an occurrence was skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Skip {
     PreviousLive,
@@ -193,7 +196,7 @@ struct Tracker {
     kinds: Vec<String>,
 }
 
-/// The ids of one entry: one counter for all that are made in it.
+/// Allocates the ids of one log entry. All kinds of id share one counter.
 #[derive(Debug, Default)]
 struct Ids {
     index: u64,

@@ -1,5 +1,6 @@
-//! A request that comes again gets its first answer. A client session remembers a window of them; ids of the caller's
-//! choice are remembered for a day, which is longer than any test.
+//! Models request deduplication: a repeated request gets its original reply. A client session retains a
+//! window of replies. Request ids that the caller chose are retained for a day, which is longer than any
+//! test.
 
 use std::collections::BTreeMap;
 use std::mem::{Discriminant, discriminant};
@@ -10,6 +11,7 @@ use crate::checker::words::Id;
 
 const CLIENT_WINDOW: u64 = 1024;
 
+/// The kind of a request's command, and its original reply.
 type Answered = (Discriminant<Command>, Reply);
 
 #[derive(Debug, Default)]

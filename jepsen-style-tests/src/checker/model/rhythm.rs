@@ -1,4 +1,5 @@
-//! Instants of periodic jobs: a grid, or what the leader's calendar planned. Each is settled once, in order.
+//! Models the occurrences of recurring jobs, which follow a fixed interval or the leader's plan. Each
+//! occurrence is settled once, in order.
 
 use super::{Beyond, Job, Model, Run, Settled, Skip};
 use crate::checker::command::{JobPlan, Misfire, Plans};
@@ -10,13 +11,14 @@ const DUE_MAX: usize = 4096;
 /// Live runs of one job.
 pub(super) const LIVE_MAX: usize = 1024;
 
-/// Whether the look-ahead may yet be continued.
+/// Whether the leader may still extend a job's planned occurrences.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Plan {
     MayCome,
     ComesNoMore,
 }
 
+/// The source of a job's occurrences, if it recurs.
 #[derive(Debug)]
 pub(super) enum Rhythm {
     /// One-shot, or stopped for good.

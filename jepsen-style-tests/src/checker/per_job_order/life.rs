@@ -1,5 +1,5 @@
-//! The life of one job as clients may see it: what an operation may answer in each state, and what the cluster may do by
-//! itself in between.
+//! The state of one job as clients can observe it: the results that each state allows, and the transitions
+//! that the cluster can make by itself.
 
 use crate::checker::command::{JobType, OnConflict};
 use crate::checker::operation::{Answer, Operation};
@@ -14,7 +14,7 @@ pub(super) enum Op {
     Get { seen: Option<Seen> },
 }
 
-/// What a read showed.
+/// The state that a read returned.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Seen {
     /// There is no such job.
@@ -58,7 +58,7 @@ impl Op {
     }
 }
 
-/// Where a job is.
+/// The lifecycle state of a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Life {
     #[default]
