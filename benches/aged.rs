@@ -1,10 +1,14 @@
-//! A cluster as people have it for years: its node group keeps as many finished runs as it may, and forgets one for each that ends.
+//! Measures a cluster in its steady state, in which a node group has reached its retention limit and purges
+//! one run for each run that finishes.
 //!
-//! First the peak of five seconds while the cluster is new. Then a quarter more jobs pass than are kept (`--kept N`). Then come
-//! `--rounds N` of `--seconds N` each for every load of `--percent 100,50,70`, a part of that peak; 100 is as much as it takes, and
-//! more is a client that does not wait. Each round tells what its jobs waited for, and whether the disk or the host paused. A job that did
-//! not start exactly once is an error, and so is an election. It ends with one line of JSON, which has the mean rate and the worst round of
-//! each load.
+//! The benchmark first measures the peak throughput of a new cluster for five seconds. It then runs 25% more
+//! jobs than are retained (`--kept N`). Finally it runs `--rounds N` rounds of `--seconds N` at each load in
+//! `--percent 100,50,70`. A load is a percentage of the peak: 100 means as fast as the cluster accepts jobs,
+//! and more than 100 means a client that does not wait.
+//!
+//! Each round reports its latency and whether the disk or the host stalled. The benchmark fails if a job does
+//! not start exactly once or an election occurs. It ends with one line of JSON that holds the mean rate and
+//! the worst round of each load.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;

@@ -1,7 +1,7 @@
-//! What one replica pays for a job in the state machine alone: no disk, no network, one thread.
+//! Measures the cost of a job in one replica's state machine, on one thread and without disk or network.
 //!
-//! The median of the rounds is told, so that a busy machine disturbs little. `--batch N`, `--executing N`, `--jobs N`,
-//! and `--groups N` for other node groups with a ready job each.
+//! It reports the median of the rounds, which is robust on a busy host. Options: `--batch N`,
+//! `--executing N`, `--jobs N`, and `--groups N` for additional node groups with one ready job each.
 
 #[path = "stage/flow.rs"]
 mod flow;
@@ -18,7 +18,7 @@ use flow::Flow;
 
 const SEAL_BYTES: usize = 16 << 20;
 
-/// A disk in memory; what writing to it takes is not measured.
+/// An in-memory base store. The time to write to it is not measured.
 #[derive(Debug, Default)]
 struct Memory(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
@@ -44,7 +44,7 @@ impl Base for Memory {
     }
 }
 
-/// How long each part of each round took.
+/// The duration of each phase in each round.
 #[derive(Default)]
 struct Taken(BTreeMap<&'static str, Vec<Duration>>);
 

@@ -1,7 +1,9 @@
-//! One submit a call, as a service makes them that handles a request each: the SDK gathers nothing.
+//! Measures submits of one job per call, without the SDK's batching, as a service that submits one job per
+//! request makes them.
 //!
-//! Three JobTrackers with default settings, `--callers N` callers with one call under way each, on a few connections. The jobs
-//! are due in a month, so that their way in is all that is measured. `--seconds N`. It ends with one line of JSON.
+//! It runs three JobTrackers with default settings for `--seconds N`. `--callers N` callers share a few
+//! connections, with one call in flight each. The jobs are due in a month, so only submission is measured.
+//! The output ends with one line of JSON.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;

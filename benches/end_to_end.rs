@@ -1,11 +1,20 @@
-//! A job's whole way through three replicas, measured: submit, fsync on a majority, push, run, complete, acknowledge.
+//! Measures the whole path of a job through three replicas: submit, fsync on a majority, dispatch, execution,
+//! completion and acknowledgement.
 //!
-//! Three JobTrackers with default settings and real data directories, one TaskTracker with a FailStore, and the client,
-//! each a process of its own on loopback. Ledger, client session and fsync before each acknowledgement are on. It ends
-//! with a check of every job against the ledger, and with one line of JSON. `--seconds N`, `--callers N`, `--only peak`;
-//! `--only sweep` draws latency against throughput, `--after N` lets so many jobs pass through before anything is measured
-//! (with `--kept N` so many finished runs stay, fewer than by default, and more than are measured, since each is looked up),
-//! and `--only worst` measures the peak with large payloads and among many node groups.
+//! Three JobTrackers, one TaskTracker with a FailStore, and the client run as separate processes on loopback,
+//! with default settings and real data directories. Run history, client sessions and fsync before each
+//! acknowledgement are enabled. At the end, the benchmark checks every job against the run history and prints
+//! one line of JSON.
+//!
+//! Options:
+//!
+//! - `--seconds N` and `--callers N` set the duration and the number of concurrent submits.
+//! - `--only peak` measures only the peak throughput.
+//! - `--only sweep` measures latency against throughput.
+//! - `--only worst` measures the peak with large payloads and with many node groups.
+//! - `--after N` runs N jobs before the measurement starts.
+//! - `--kept N` lowers the retention to N finished runs. N must exceed the number of measured jobs, because
+//!   each of them is looked up.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;
@@ -97,7 +106,7 @@ async fn bench() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What one group of jobs came to.
+/// The results for one group of jobs.
 struct Run {
     submitted: Vec<Submitted>,
     starts: Vec<Start>,
@@ -174,7 +183,7 @@ async fn unloaded(stage: &mut Stage) -> anyhow::Result<Latency> {
     Ok(Latency::of(run))
 }
 
-/// What so many jobs a second, evenly, have to wait for.
+/// The latency at one constant job rate.
 struct Point {
     jobs_per_s: f64,
     latency: Latency,

@@ -1,11 +1,16 @@
-//! How long nothing starts when the leader dies, and whether anything is lost or doubled by it.
+//! Measures how long job processing pauses when the leader fails, and checks that no job is lost or
+//! duplicated.
 //!
-//! Three JobTrackers with default settings, one TaskTracker and the client, each a process of its own on loopback, under
-//! a light flow of jobs. The leader's process is killed with SIGKILL and started again, `--kills N` times; then the
-//! leader is frozen with SIGSTOP and thawed when another one leads, `--stops N` times; then it is told to stop, which hands
-//! leadership over, and started again, `--graceful N` times. Three times are taken of each: the longest silence of
-//! acknowledged submits and of job starts around it, and the time until a job starts that was submitted after it.
-//! `--rate JOBS_PER_SECOND`. At the end every job is checked against the ledger; one line of JSON follows.
+//! Three JobTrackers with default settings, one TaskTracker and the client run as separate processes on
+//! loopback, under a light load (`--rate JOBS_PER_SECOND`). The leader is disrupted in three ways:
+//!
+//! - `--kills N` times it is killed with SIGKILL and restarted.
+//! - `--stops N` times it is paused with SIGSTOP, and resumed once another node leads.
+//! - `--graceful N` times it is stopped gracefully, which transfers leadership, and restarted.
+//!
+//! For each disruption, the benchmark records the longest gap between acknowledged submits, the longest gap
+//! between job starts, and the time until a job that was submitted after the disruption starts. At the end,
+//! it checks every job against the run history and prints one line of JSON.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;
@@ -120,7 +125,7 @@ async fn another_leads(client: &JobClient, than: &str) {
     }
 }
 
-/// What the blows of one kind did to the starts of jobs.
+/// The gaps in job processing that one kind of disruption caused.
 struct Silences {
     /// The longest time without an acknowledged submit around each.
     acks: Times,

@@ -1,10 +1,14 @@
-//! The least that a durable replicated queue can cost: three processes, one append and one sync each, an acknowledgement
-//! by a quorum, and nothing else. No election, no index, no retry, no ledger: what Raftsman does beyond this, it pays for.
+//! Measures a lower bound for the cost of a durable replicated queue: three replicas with one append and one
+//! fsync each, and a quorum acknowledgement. It has no elections, indexes, retries or run history, so the
+//! difference to Raftsman is the cost of those features.
 //!
-//! A job of 200 bytes is submitted, appended with its lease by the first process and one of the other two, synced by both,
-//! acknowledged and pushed; its end is appended, synced and acknowledged in the same way. What arrives while a sync is
-//! under way is the next group. Five processes on loopback over plain TCP: three logs, a worker, and the client in the
-//! parent. `--seconds N`, `--window N` submits under way, `--only peak`. It ends with one line of JSON.
+//! A job of 200 bytes is appended with its lease and synced by the first replica and one of the other two. It
+//! is then acknowledged and pushed to the worker. Its completion is appended, synced and acknowledged in the
+//! same way. Requests that arrive during a sync form the next group commit.
+//!
+//! Five processes communicate over plain TCP on loopback: three logs, a worker, and the client in the parent.
+//! Options: `--seconds N`, `--window N` for the submits in flight, and `--only peak`. The output ends with
+//! one line of JSON.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 #[path = "stage/clock.rs"]
@@ -201,7 +205,7 @@ fn gather(
     });
 }
 
-/// What the worker has seen.
+/// The jobs that the worker has started and finished.
 #[derive(Default)]
 struct Seen {
     done: u64,

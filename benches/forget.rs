@@ -1,12 +1,14 @@
-//! What it costs one replica to forget a run, beside what it costs to run it: the machine, its layers on their way to disk, and the
-//! database's own work behind them, in processor time a job.
+//! Measures the CPU time that one replica needs to purge a run, compared with the time to process it. This
+//! includes the state machine, the flushing of write buffers and the database's background work.
 //!
-//! Three replicas take the same jobs by turns, `--rounds N` times, after so many have ended as are kept (`--kept N`). One forgets none,
-//! so it does the least that any way to forget could do. The others forget a run for each that ends: one by `Expire`, and one by
-//! `Forget`, whose search is the leader's alone and is counted apart. `--random-ids` gives task ids that come in no order.
+//! Three replicas first finish as many runs as are retained (`--kept N`), and then apply the same jobs in
+//! `--rounds N` interleaved rounds. One replica purges nothing and serves as the baseline. The other two
+//! purge one run for each that finishes, one with `Expire` and one with `Forget`. Only the leader searches
+//! for the runs of a `Forget`, so that search is counted separately. `--random-ids` uses task ids in random
+//! order.
 //!
-//! With `--hours N` it tells instead what the disk of one replica holds, hour by hour, at 1,000 jobs a second. Its clock runs as fast
-//! as the jobs can be applied.
+//! With `--hours N`, the benchmark instead reports one replica's disk usage for each hour at 1,000 jobs per
+//! second. Simulated time advances as fast as the jobs can be applied.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 #[path = "stage/usage.rs"]
@@ -132,6 +134,7 @@ fn rest() -> anyhow::Result<()> {
     }
 }
 
+/// How a replica purges finished runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Forgets {
     Nothing,

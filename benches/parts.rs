@@ -1,7 +1,8 @@
-//! What every job passes, part by part: entries and rows as bytes, the calendar, the log with its sync, the state's database.
+//! Microbenchmarks of the components that every job passes through: the encoding of entries and rows, the
+//! calendar, the log with its fsync, and the state database.
 //!
-//! The log and the database are on the disk of the temporary directory. `-- calendar` runs what has that
-//! in its name; `--help` has the rest.
+//! The log and the database are stored in the temporary directory. `-- calendar` runs the benchmarks whose
+//! name contains "calendar"; `--help` lists the other options.
 
 use std::sync::Arc;
 

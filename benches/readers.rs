@@ -1,12 +1,13 @@
-//! Whether readers hold up writers: how long a submit takes alone, and while `--readers N` read lists with every filter, page after
-//! page, over `--finished N` jobs that have ended.
+//! Measures whether reads slow down writes. It compares submit latency without readers and with `--readers N`
+//! readers that page through lists of `--finished N` finished jobs, using every filter. A reader that reaches
+//! the end of a list starts again at the first page.
 //!
-//! With `--browsers N` the readers are people: each opens one page of the console after the other, one a second, and how long each
-//! page took is told.
+//! With `--browsers N`, the readers simulate people who open one console page per second, and the load time
+//! of each page is reported.
 //!
-//! Three JobTrackers with default settings, each a process of its own on loopback. Calm and reading take turns, `--rounds N`,
-//! and of each round the ratio of the two medians is told. The readers begin with the first page of a list whenever one ends. A
-//! change of the leader is an error. It ends with one line of JSON.
+//! Three JobTrackers with default settings run as separate processes on loopback. Each of `--rounds N` rounds
+//! has a phase without readers and a phase with them, and reports the ratio of the two medians. The benchmark
+//! fails if the leader changes. The output ends with one line of JSON.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;
@@ -162,7 +163,7 @@ async fn start_readers(stage: &Stage, readers: usize, pages: &Arc<AtomicU64>) ->
     Ok(reading)
 }
 
-/// How long the pages of the console took, by their names.
+/// The load times of the console's pages, by page name.
 type Opened = Arc<Mutex<BTreeMap<&'static str, Vec<u64>>>>;
 
 /// Each is at another JobTracker, and begins with another page.

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""How long it takes to bring a cluster back from a snapshot: from `snapshot restore` until the new cluster answers.
+"""Measures the time to restore a cluster, from `snapshot restore` until the new cluster responds.
 
     benches/restore.py RAFTSMAN [--jobs 1000000]
 
-Of a hundred jobs one is overdue and the others wait. The restored cluster is saved again; it is an error if the digests of its jobs
-differ from those of the first snapshot, or if anything of the past is ready to run.
+One job in a hundred is overdue, and the others are waiting. The script then takes a snapshot of the restored cluster.
+It fails if the job digests differ from those of the first snapshot, or if any overdue run is ready.
 """
 
 import argparse

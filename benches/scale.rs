@@ -1,11 +1,11 @@
-//! How much a cluster can hold: `--waiting N` runs that wait, `--crons N` cron jobs of which none is due, `--due N` runs
-//! that fall due in one second, and a backlog of `--backlog N` ready runs that a TaskTracker then works off.
-//! With `--kept N` so many finished runs are kept of it, so that forgetting begins as soon as so many have ended.
+//! Measures the capacity of a cluster with `--waiting N` waiting runs, `--crons N` cron jobs that are not
+//! due, `--due N` runs that become due in the same second, and `--backlog N` ready runs that a TaskTracker
+//! then drains. `--kept N` retains only N finished runs, so that purging starts during the drain.
 //!
-//! Three JobTrackers with default settings, each a process of its own on loopback. Told: rate of the inserts, memory and
-//! disk a job and node, processor time while nothing is due, how long until a killed leader has a successor and until it
-//! serves again itself, how late each of the due runs starts, and the rate of the drain in its first and last tenth.
-//! It looks first whether the disk has room, and ends with one line of JSON.
+//! Three JobTrackers with default settings run as separate processes on loopback. The benchmark first checks
+//! that there is enough disk space. It reports the insert rate, memory and disk usage per job and node, idle
+//! CPU time, the times until a killed leader is replaced and until it serves again, the start delay of the
+//! due runs, and the drain rate in the first and last tenth. The output ends with one line of JSON.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;
@@ -147,7 +147,7 @@ async fn insert(
     Ok(jobs as f64 / began.elapsed().as_secs_f64())
 }
 
-/// Of the node that has most.
+/// The memory and disk usage of the node that uses the most.
 struct Size {
     memory: u64,
     disk: u64,
@@ -163,7 +163,7 @@ impl Size {
     }
 }
 
-/// Processor time of all JobTrackers while nobody asks for anything, in cores.
+/// The CPU usage of all JobTrackers without any requests, in cores.
 struct Idle {
     cores: f64,
     others: f64,

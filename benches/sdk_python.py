@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Short jobs through one Python TaskTracker, on the machine that carries the cluster too.
+"""Measures short jobs on one Python TaskTracker that shares a Linux host with the cluster.
 
-Three JobTrackers of RAFTSMAN_BINARY with default settings; a process with the TaskTracker, whose job does nothing; this one
-submits, in batches. First `--rate` jobs a second for `--seconds`, then as many as go. It ends with one line of JSON. Linux alone.
+The script starts three JobTrackers (RAFTSMAN_BINARY, default settings) and a TaskTracker whose jobs do nothing. It
+submits batches at `--rate` jobs per second for `--seconds`, and then as fast as possible. The output ends with one
+line of JSON.
 
-On two cores of which others used 1.4 it does 500 a second with 0.13 of a core in the TaskTracker, which begins a job 10 ms after
-its submit, and 1,600 at most. Python is not what limits that: 64 slots wait for the cluster, which shares its cores.
+On two cores, of which other processes used 1.4, the TaskTracker ran 500 jobs per second on 0.13 cores and started each
+job 10 ms after its submit. The peak was 1,600 jobs per second. The bottleneck was not Python: the 64 slots waited for
+the cluster, which shared the same cores.
 """
 
 from __future__ import annotations

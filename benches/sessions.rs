@@ -1,10 +1,10 @@
-//! What many TaskTrackers cost a cluster: sessions that do nothing, sessions with work, and a dead leader.
+//! Measures the cost of many TaskTracker sessions: while idle, under load, and when the leader is killed.
 //!
-//! Three JobTrackers with default settings, and `--trackers N` TaskTrackers of the SDK with a session and a heartbeat
-//! each, over `--processes N` processes and a hundred node groups. Told: how long until all are online, memory and
-//! processor time of each process while nothing runs and at `--rate JOBS_PER_SECOND`, each for `--seconds N`, and
-//! whether any session was dropped, also when the leader is killed. Each job is checked against the ledger, and one
-//! line of JSON follows.
+//! It runs three JobTrackers with default settings and `--trackers N` SDK TaskTrackers, spread over
+//! `--processes N` processes and 100 node groups. Each TaskTracker has its own session and heartbeat. The
+//! benchmark reports the time until all are online, and whether any session was dropped. It measures the
+//! memory and CPU time of each process for `--seconds N`, both idle and at `--rate JOBS_PER_SECOND`. At the
+//! end, it checks every job against the run history and prints one line of JSON.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;
@@ -147,7 +147,7 @@ async fn sessions(client: &JobClient) -> anyhow::Result<BTreeMap<String, String>
     }
 }
 
-/// What each process used of a core on average, and its memory at the end.
+/// The average CPU usage of each process in cores, and its final memory usage.
 struct Use {
     of: Vec<(String, f64, u64)>,
     others_cores: f64,

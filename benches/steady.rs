@@ -1,12 +1,15 @@
-//! Whether a cluster stays as it is: `--minutes N` of mixed jobs while its leader is killed every minute.
+//! A soak test that checks for resource growth: it runs mixed jobs for `--minutes N` and kills the leader
+//! every minute.
 //!
-//! Three JobTrackers with default settings, two TaskTrackers and the client, each a process of its own on loopback.
-//! One-shot jobs at `--rate JOBS_PER_SECOND`, crons and repeating jobs that fire each second. Finished runs are kept for
-//! two minutes only, so that what is stored has a level to keep. Every one-shot job is waited for and judged by its
-//! ledger; every instant of every cron and repeating job is read back. The most memory and disk that each process had is
-//! told every minute; after the first third, during which the level is reached, what the JobTrackers have together, and
-//! what each TaskTracker has, must not rise by more than a stated part: one JobTracker's share goes up and down with its
-//! leadership. One line of JSON follows.
+//! Three JobTrackers with default settings, two TaskTrackers and the client run as separate processes on
+//! loopback. The load consists of one-shot jobs at `--rate JOBS_PER_SECOND`, and cron and repeating jobs that
+//! fire every second. Finished runs are retained for only two minutes, so the stored data should level off.
+//! Every one-shot job and every occurrence of a recurring job is checked against the run history.
+//!
+//! Each minute, the benchmark reports the peak memory and disk usage of each process. After the first third,
+//! which is the warm-up, usage must not grow by more than a fixed fraction. TaskTrackers are checked
+//! individually and JobTrackers as a sum, because a JobTracker's usage depends on whether it leads. The
+//! output ends with one line of JSON.
 
 #[allow(dead_code, reason = "each benchmark uses a part of the stage")]
 mod stage;
@@ -130,7 +133,7 @@ async fn keep_shortly(client: &JobClient) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What the ledger said of the one-shot jobs.
+/// The outcomes of the one-shot jobs, according to the run history.
 #[derive(Debug, Default)]
 struct Judged {
     submitted: u64,
@@ -198,10 +201,10 @@ async fn fate(job: &JobHandle) -> anyhow::Result<pb::Run> {
     Ok(run)
 }
 
-/// Jobs that fire each second.
+/// The jobs that fire every second.
 struct Rhythms(Vec<JobHandle>);
 
-/// What became of their instants.
+/// The outcomes of the occurrences of the recurring jobs.
 #[derive(Debug, Default)]
 struct Instants {
     ran: u64,
@@ -247,7 +250,7 @@ impl Rhythms {
     }
 }
 
-/// The fates of one job's instants that were read so far.
+/// The final states of one job's occurrences that have been read so far.
 struct Ledger {
     job_id: String,
     /// Second, state and count, by run.
@@ -302,7 +305,7 @@ impl Ledger {
     }
 }
 
-/// The most bytes of each minute, by what they are of.
+/// The peak usage in bytes during each minute, by the name of the resource.
 #[derive(Debug, Default)]
 struct Series(BTreeMap<String, Vec<f64>>);
 

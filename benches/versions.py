@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""Measures two builds of raftsman by turns, as JobTrackers under the same clients and TaskTrackers, and prints what the second takes
-and gives of the first: the ratio of each pair, and their median.
+"""Compares two raftsman builds by running them alternately as JobTrackers under the same clients and TaskTrackers.
 
-    cargo bench --features server --no-run --bench end_to_end --bench failover    # tells both programs
+It prints the ratio of the second build's results to the first's for each pair of runs, and the median ratio.
+
+    cargo bench --features server --no-run --bench end_to_end --bench failover    # prints the paths of both programs
     benches/versions.py OLD NEW --end-to-end PROGRAM --failover PROGRAM [--pairs 10] [--seconds 4]
-    benches/versions.py BUILD BUILD --closed --end-to-end PROGRAM    # the price of TLS on both ports, and of tokens
+    benches/versions.py BUILD BUILD --closed --end-to-end PROGRAM    # the cost of tokens and of TLS on both ports
 
-A machine's speed drifts by more than the bars of a release, so only ratios within a pair count, and which one begins alternates.
+A host's speed drifts by more than the regression thresholds of a release. Therefore only ratios within a pair count,
+and the builds alternate in going first.
 """
 
 import argparse
@@ -82,8 +84,8 @@ def main() -> None:
     parser.add_argument("new")
     parser.add_argument("--end-to-end", metavar="PROGRAM")
     parser.add_argument("--failover", metavar="PROGRAM")
-    parser.add_argument("--aged", metavar="PROGRAM", help="minutes a pair, since a million jobs pass first")
-    parser.add_argument("--closed", action="store_true", help="the second asks for TLS and tokens")
+    parser.add_argument("--aged", metavar="PROGRAM", help="takes minutes per pair: a million jobs run first")
+    parser.add_argument("--closed", action="store_true", help="require TLS and tokens in the second build")
     parser.add_argument("--pairs", type=int, default=10)
     parser.add_argument("--seconds", type=int, default=4)
     given = parser.parse_args()

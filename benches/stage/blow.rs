@@ -1,4 +1,4 @@
-//! Blows to the leader's process, its orderly end among them, and the wait until the cluster has got over one.
+//! Kills, pauses or gracefully stops the leader, and waits until the cluster has recovered.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! One clock for all processes of a machine: CLOCK_MONOTONIC, in nanoseconds since it was started.
+//! A clock that all processes of a host share: CLOCK_MONOTONIC, in nanoseconds since boot.
 
 use rustix::time::{ClockId, clock_gettime};
 

@@ -1,4 +1,4 @@
-//! Percentiles, for people and as JSON.
+//! Computes percentiles and formats them as text and as JSON.
 
 use std::fmt;
 

@@ -1,6 +1,6 @@
-//! Jobs of 200 bytes as a client session and a TaskTracker bring them to a state machine, batch after batch: submitted and
-//! dispatched in one entry, completed in a later one, with so many others executing in between. Nothing can make the payloads
-//! smaller.
+//! Generates the commands that a client session and a TaskTracker send to a state machine. Each batch of jobs
+//! is submitted and dispatched in one entry and completed in a later one, while a fixed number of other jobs
+//! are running. The payloads are 200 incompressible bytes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ const CAPACITY: u32 = 100_000_000;
 /// Eight bytes each.
 const PAYLOAD_WORDS: u64 = 25;
 
+/// The state of the generator between batches.
 #[derive(Debug)]
 pub(crate) struct Flow {
     batch: usize,

@@ -1,6 +1,6 @@
-//! The check after each run: the ledger against what the client was told and what the TaskTracker saw. Every
-//! acknowledged submit is one job with one fate; every execution that began is in the ledger; every execution beyond
-//! a run's first is explained by the end of the one before it.
+//! Verifies a benchmark run by comparing the run history with the records of the client and the TaskTracker.
+//! Every acknowledged submit must be one job with one final state, and every started execution must be in the
+//! history. Each repeated execution of a run must be explained by how the previous one ended.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The client: submits jobs of 200 bytes through the SDK and notes when each was submitted and acknowledged.
+//! The load generator: submits jobs of 200 bytes through the SDK, and records when each was submitted and
+//! acknowledged.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

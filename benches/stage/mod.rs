@@ -1,5 +1,6 @@
-//! The stage of the benchmarks: three JobTrackers and a TaskTracker, each a process of its own on loopback, with real
-//! data directories and default settings. The benchmark's own binary plays every role; the client is in the parent.
+//! The benchmark harness: runs three JobTrackers and a TaskTracker as separate processes on loopback, with
+//! real data directories and default settings. The child processes run the benchmark's own binary, and the
+//! client runs in the parent.
 
 pub(crate) mod blow;
 pub(crate) mod clock;
@@ -62,7 +63,7 @@ where
     runtime.block_on(runtime.spawn(bench()))?
 }
 
-/// A JobTracker's place: what stays the same when it is started again.
+/// The name, addresses and directory of a JobTracker, which stay the same across restarts.
 #[derive(Debug)]
 pub(crate) struct Place {
     pub(crate) name: String,
@@ -77,6 +78,7 @@ pub(crate) struct JobTracker {
     pub(crate) process: Process,
 }
 
+/// The JobTrackers of a benchmark, and a client for them.
 #[derive(Debug)]
 pub(crate) struct Stage {
     pub(crate) jobtrackers: Vec<JobTracker>,

@@ -1,4 +1,5 @@
-//! What a browser asks for when somebody opens a page of the console: the calls of `console/pages`, those of a page at once.
+//! Replays the requests that a browser makes to open a console page (see `console/pages`). The requests of
+//! one page are concurrent.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! A file of the benchmark's own that is synced beside a run: what it waits for is the disk's doing, whoever made the disk busy.
+//! Detects disk stalls by repeatedly syncing a small file during a benchmark. It observes every stall,
+//! whichever process caused it.
 
 use std::fmt;
 use std::io::Write as _;
@@ -14,6 +15,7 @@ const EVERY: Duration = Duration::from_millis(10);
 /// A sync that takes longer is a pause.
 const PAUSE_NS: u64 = 20_000_000;
 
+/// A running measurement of fsync latency.
 #[derive(Debug)]
 pub(crate) struct Probe {
     stop: mpsc::Sender<()>,
@@ -21,7 +23,7 @@ pub(crate) struct Probe {
     began_ns: u64,
 }
 
-/// What a probe saw.
+/// The disk stalls that a probe observed.
 #[derive(Debug)]
 pub(crate) struct Pauses {
     /// Of all the time.

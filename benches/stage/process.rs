@@ -1,6 +1,6 @@
-//! A child process that plays a role: told what to do by lines on its stdin, answering by lines on its stdout. It ends
-//! with its handle, and also when the parent is gone, since its stdin ends then. A JobTracker may be another build of the
-//! product instead: that one knows signals, and ends with its handle only.
+//! Controls a child process with commands on its stdin and responses on its stdout. The child exits when its
+//! handle is dropped, or when the parent's exit closes its stdin. A JobTracker can instead be another
+//! `raftsman` build, which is controlled by signals and exits only when its handle is dropped.
 
 #![expect(clippy::disallowed_methods, reason = "std cannot wait for a child with a time-out, nor for a port")]
 

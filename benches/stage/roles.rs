@@ -1,5 +1,6 @@
-//! What a child process does: `jobtracker NAME DIR CLIENT PEER` until it is told to stop, `tasktracker GROUP ADDRESSES DIR SLOTS`, or
-//! `crowd FIRST COUNT GROUPS ADDRESSES DIR` for many TaskTrackers in one process.
+//! The entry points of the child processes: `jobtracker NAME DIR CLIENT PEER`,
+//! `tasktracker GROUP ADDRESSES DIR SLOTS`, and `crowd FIRST COUNT GROUPS ADDRESSES DIR`, which runs many
+//! TaskTrackers in one process.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What the TaskTracker writes down: which job started when, under which fence.
+//! The TaskTracker's record of each job start, with its time and fencing token.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -26,6 +26,7 @@ pub(crate) struct Starts {
     moved: Notify,
 }
 
+/// The job starts that have been recorded so far.
 #[derive(Debug)]
 struct Seen {
     all: BufWriter<File>,

@@ -1,4 +1,4 @@
-//! What a process uses of the machine, as Linux tells it.
+//! Reads the resource usage of a process from Linux.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;

@@ -1,4 +1,4 @@
-//! What the JobTrackers wrote, by their metrics and by what Linux counted.
+//! Collects the JobTrackers' write statistics from their metrics and from Linux's I/O counters.
 
 use std::ops::Sub;
 
@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 
 use super::Stage;
 
-/// Of all JobTrackers together.
+/// The write statistics, summed over all JobTrackers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Writes {
     pub(crate) syncs: u64,

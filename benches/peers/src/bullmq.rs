@@ -1,7 +1,9 @@
-//! BullMQ on one Redis that syncs its append-only file at each write. Its clients are two Node processes, since BullMQ is a
-//! library of Node: `bullmq/queue.mjs`. They keep the times of every job and tell them afterwards.
+//! Benchmarks BullMQ on one Redis server that syncs its append-only file on every write. BullMQ is a Node.js
+//! library, so the clients are two Node.js processes (`bullmq/queue.mjs`). They record the times of every job
+//! and report them at the end.
 //!
-//! The documented pattern: `addBulk`, a worker with a concurrency, and jobs that are removed when they complete.
+//! The clients follow the documented pattern: `addBulk`, a concurrent worker, and removal of jobs on
+//! completion.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -40,7 +42,7 @@ fn modules() -> PathBuf {
     installed().join("bullmq/node_modules")
 }
 
-/// A Node process that plays a role: told by lines, answering by lines. It ends with its handle.
+/// A Node.js process that is controlled through lines on stdin and stdout. It is killed when dropped.
 #[derive(Debug)]
 struct Role {
     _child: Child,

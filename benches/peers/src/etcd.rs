@@ -1,7 +1,8 @@
-//! etcd: three members. It is no queue; `Etcd` makes the best one of it, and `Puts` is what it is made for.
+//! Benchmarks an etcd cluster of three members, both as a queue (`Etcd`) and as a key-value store (`Puts`).
 //!
-//! A queue: a job is a key, put with 99 others in one transaction; the worker watches the prefix and deletes what it has
-//! done, 100 in one transaction. (128 operations are the default limit of one.) `Puts`: one put a call, 256 callers.
+//! In the queue, each job is a key. The submitter puts 100 keys per transaction, and the worker watches the
+//! prefix and deletes 100 finished keys per transaction. (The default limit is 128 operations.) `Puts` makes
+//! one put per call from 256 callers.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! The jobs of one run: what is to be submitted next, what came of each, and when. Every peer's client tells it the same
-//! things at the same moments, so that what is counted and what is checked is the same for all.
+//! Tracks the jobs of one benchmark run: which to submit next, and the outcome and times of each. Every
+//! system's client reports the same events at the same points, so all systems are measured and checked alike.
 
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
@@ -41,6 +41,7 @@ struct Job {
     deliveries: u32,
 }
 
+/// The recorded progress of all jobs.
 #[derive(Debug, Default)]
 struct Ledger {
     jobs: Vec<Job>,
@@ -64,7 +65,7 @@ pub(crate) struct Jobs {
     all_delivered: watch::Sender<bool>,
 }
 
-/// What a run came to.
+/// The results of one benchmark run.
 #[derive(Debug)]
 pub(crate) struct Counted {
     pub(crate) jobs: u64,

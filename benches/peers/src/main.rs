@@ -1,8 +1,9 @@
-//! The same work on Raftsman and on its peers, by turns: jobs of 200 bytes, submitted and acknowledged, delivered to one
-//! worker, acknowledged by it, and known to be done. `benches/README.md` says how to read it.
+//! Runs the same workload on Raftsman and on comparable systems in interleaved rounds. Each job of 200 bytes
+//! is submitted, acknowledged, delivered to one worker and confirmed as done. `benches/README.md` explains
+//! the results.
 //!
-//! Each peer starts anew in each round, in a directory and on ports of its own, and ends with it. Every run is checked to
-//! the last job: all acknowledged, all delivered, none left.
+//! In each round, every system starts with a new directory and its own ports. After each run, every job must
+//! have been acknowledged and delivered, and none may remain in the queue.
 
 #[path = "../../stage/clock.rs"]
 mod clock;
@@ -35,20 +36,20 @@ use measure::{Measured, Settings, measure};
 use own::Own;
 use report::Lane;
 
-/// The same work on other queues, beside Raftsman.
+/// Runs the same workload on Raftsman and on other queues.
 #[derive(Debug, Parser)]
 #[command(name = "bench-peers")]
 struct Args {
-    /// Only these, by turns in this order; all of them, if none is named.
+    /// Systems to measure, in this order. Default: all.
     #[arg(long, value_delimiter = ',', value_name = "SYSTEM,SYSTEM")]
     only: Vec<System>,
-    /// How long jobs are submitted as fast as they are acknowledged.
+    /// Duration of the peak throughput measurement, in seconds.
     #[arg(long, default_value_t = 6)]
     seconds: u64,
-    /// How often each system has its turn.
+    /// Number of times that each system is measured.
     #[arg(long, default_value_t = 3)]
     rounds: u64,
-    /// Submits under way at a time.
+    /// Maximum number of submits in flight.
     #[arg(long, default_value_t = 4_000, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     window: u64,
 }

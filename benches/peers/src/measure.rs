@@ -1,4 +1,5 @@
-//! One peer, measured as all others are: warm, then unloaded, then as fast as it goes, each time checked to the last job.
+//! The measurement that every system goes through: warm-up, latency without load, and peak throughput. All
+//! jobs are verified after each phase.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +46,7 @@ pub(crate) struct Latency {
     pub(crate) start_ms: [f64; 2],
 }
 
-/// What one system did in one round.
+/// The results of one system in one round.
 #[derive(Clone, Debug)]
 pub(crate) struct Measured {
     pub(crate) jobs: u64,

@@ -1,8 +1,9 @@
-//! NATS JetStream: three servers, a stream of three replicas on disk with work-queue retention, which drops a message when
-//! it is acknowledged. By default it syncs its files every two minutes; with `sync_interval: always` before it answers.
+//! Benchmarks NATS JetStream: three servers, and an on-disk stream with three replicas and work-queue
+//! retention, which deletes acknowledged messages. By default NATS syncs every two minutes. With
+//! `sync_interval: always`, it syncs before each acknowledgement.
 //!
-//! The documented pattern: publishes whose acknowledgements are awaited while more are under way, and one pull consumer
-//! that asks for batches and acknowledges each message (a work queue allows no other way).
+//! The clients follow the documented pattern: pipelined publishes, and one pull consumer that fetches batches
+//! and acknowledges each message individually, as a work queue requires.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -25,6 +26,7 @@ const BATCH: usize = 500;
 const ACK_PENDING_MAX: i64 = 20_000;
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
+/// When NATS syncs its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sync {
     /// Every two minutes.

@@ -1,4 +1,5 @@
-//! Raftsman's own end-to-end benchmark and the floor, as the programs that they are: what they print as JSON is read.
+//! Runs Raftsman's own benchmarks (`end_to_end`, `calls` and `floor`) as child processes and parses their
+//! JSON output.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,6 +10,7 @@ use serde_json::Value;
 use crate::measure::{Latency, Measured, Settings};
 use crate::server::first_line;
 
+/// One of Raftsman's own benchmarks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Own {
     EndToEnd,

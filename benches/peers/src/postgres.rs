@@ -1,7 +1,9 @@
-//! PostgreSQL as a queue: one server, a table, `FOR UPDATE SKIP LOCKED`. One copy of the data, synced at each commit.
+//! Benchmarks PostgreSQL as a queue: one server and one table with `FOR UPDATE SKIP LOCKED`. The only copy of
+//! the data is synced on each commit.
 //!
-//! The documented pattern, with many rows a statement: a submit inserts 500 and notifies; a worker locks 500 rows, does
-//! them, deletes them and commits, so that the lock is the lease and a worker that dies gives them back.
+//! The clients follow the documented pattern, in batches. The submitter inserts 500 rows and sends a
+//! notification. The worker locks 500 rows, processes and deletes them, and commits. The row lock acts as the
+//! lease, so a crashed worker releases its jobs.
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;

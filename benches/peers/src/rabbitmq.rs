@@ -1,8 +1,9 @@
-//! RabbitMQ: three nodes and a quorum queue. A quorum queue answers a publisher after a majority has it in a synced log.
+//! Benchmarks a RabbitMQ quorum queue on three nodes. It confirms a message after a majority has synced it to
+//! the log.
 //!
-//! The documented pattern: persistent messages, publisher confirms that are awaited while more are under way, a prefetch
-//! well above what is acknowledged together, and one `multiple` acknowledgement for many deliveries. Both connections are
-//! to the node that leads the queue.
+//! The clients follow the documented pattern: persistent messages, pipelined publisher confirms, one
+//! `multiple` acknowledgement for many deliveries, and a prefetch well above that batch size. Both clients
+//! connect to the queue's leader.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -42,7 +43,7 @@ fn script(name: &str) -> PathBuf {
     Path::new(SCRIPTS).join(name)
 }
 
-/// How the nodes of one cluster find their files and each other.
+/// The directory and ports of a RabbitMQ cluster.
 #[derive(Debug)]
 struct Place {
     dir: PathBuf,

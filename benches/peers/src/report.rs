@@ -1,4 +1,5 @@
-//! What a person reads, and the same as lines of JSON. A round in which others used the machine gives no ratio.
+//! Prints the results as text and as JSON lines. A round in which other processes loaded the host is excluded
+//! from the ratios.
 
 use serde_json::{Value, json};
 
@@ -7,7 +8,7 @@ use crate::measure::{Latency, Measured};
 /// What others may use of the machine, in cores, while a figure is taken that a ratio may be made of.
 pub(crate) const OTHERS_MAX: f64 = 0.3;
 
-/// A system and what it did, round by round; a round in which it failed is missing.
+/// The results of one system in each round. Failed rounds are omitted.
 #[derive(Debug)]
 pub(crate) struct Lane {
     pub(crate) name: &'static str,

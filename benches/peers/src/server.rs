@@ -1,4 +1,5 @@
-//! Processes of a peer: each is the first of a group of its own and ends with its handle. Ports are free ones of loopback.
+//! Runs the server processes of a compared system on free loopback ports. Each leads its own process group
+//! and is killed when its handle is dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
