@@ -1,5 +1,5 @@
-//! The binary as a shell sees it: what stdout has, what stderr has, and how it exits. Each test has a `raftsman dev` of its
-//! own, on ports that the system chose.
+//! Tests the `raftsman` binary through its stdout, stderr and exit code. Each test starts its own
+//! `raftsman dev` on ports that the operating system assigns.
 
 mod arguments;
 mod backups;
@@ -13,7 +13,7 @@ use std::process::{Child, ChildStdout, Command, Output, Stdio};
 
 const RAFTSMAN: &str = env!("CARGO_BIN_EXE_raftsman");
 
-/// A cluster in a process; it ends with the test.
+/// A `raftsman dev` process, which is stopped at the end of the test.
 struct Dev {
     process: Child,
     stdout: BufReader<ChildStdout>,

@@ -1,4 +1,5 @@
-//! What a JobTracker logs, as programs read it: docs/operations/monitoring.md has the names. And that it can log more for a while.
+//! Tests a JobTracker's JSON logs against the names in docs/operations/monitoring.md, and tests that its log
+//! level can be raised temporarily.
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;

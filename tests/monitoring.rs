@@ -1,6 +1,7 @@
-//! Holds `monitoring/` to the pages: rules and panels name only metrics that there are, and each alert leads to what is to be done.
+//! Checks `monitoring/` against the manual: alert rules and dashboard panels use only existing metrics, and
+//! each alert links to its runbook.
 //!
-//! Whether they give data is asked of a real Prometheus: `make test-monitoring`.
+//! `make test-monitoring` checks on a real Prometheus that the queries return data.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! The command line never ignores or widens what was typed without saying so.
+//! Tests that the command line never silently ignores an argument or widens its meaning.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! Snapshots, and archives for who helps, as a shell sees them.
+//! Tests the commands for snapshots and support archives through the command line.
 
 use std::fs;
 use std::io::Read as _;

@@ -1,5 +1,5 @@
-//! The TaskTrackers of `examples/http-tasktracker` as anybody would run them, and all that happens to TaskTrackers: each keeps what
-//! docs/reference/guarantees.md promises of the one in Rust.
+//! Runs the TaskTrackers in `examples/http-tasktracker` under faults, and tests that they keep the same
+//! guarantees as the Rust TaskTracker (docs/reference/guarantees.md).
 
 mod world;
 

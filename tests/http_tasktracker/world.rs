@@ -1,4 +1,5 @@
-//! Three JobTrackers and the TaskTrackers of `examples/http-tasktracker`, as processes that are killed, frozen and asked to stop.
+//! Runs three JobTrackers and the TaskTrackers in `examples/http-tasktracker` as processes that tests can
+//! kill, pause and stop.
 
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -18,8 +19,8 @@ const JOBTRACKERS: usize = 3;
 const PATIENCE: Duration = Duration::from_secs(60);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
-/// What a TaskTracker is written in. Its jobs leave a file when they begin, take as many seconds as their payload says, and end with
-/// "done".
+/// The language of an example TaskTracker. Its jobs create a file when they start, run for the number of
+/// seconds in their payload, and finish with "done".
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Written {
     Python,
@@ -90,6 +91,7 @@ fn kill(signal: &str, whom: &str) -> bool {
     kill.args([signal, "--", whom]).stderr(Stdio::null()).status().expect("there is a kill").success()
 }
 
+/// The JobTracker processes and the directory of one test.
 pub(crate) struct World {
     jobtrackers: Vec<Process>,
     addresses: String,

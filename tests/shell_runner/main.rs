@@ -1,7 +1,7 @@
-//! The shell runner as it is installed: JobTrackers, agents and their keepers as processes of their own, which are killed, and
-//! scripts that do not want to stop. A run ends with all that it started.
+//! Tests that stopping a shell run also stops every process that it started. JobTrackers, agents and their
+//! supervisors run as separate processes and are killed, and the scripts resist being stopped.
 //!
-//! `RAFTSMAN_STOPS` says how many runs are stopped, `RAFTSMAN_SEED` repeats a round that was bad.
+//! `RAFTSMAN_STOPS` sets the number of runs to stop, and `RAFTSMAN_SEED` reproduces a failed round.
 
 mod watch;
 mod world;
@@ -34,7 +34,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ),
 ];
 
-/// How a round of runs is stopped.
+/// How the runs of one round are stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stop {
     RunTimeout,

@@ -1,4 +1,5 @@
-//! Who runs, seen from outside: processes whose name is the mark of their execution.
+//! Observes running executions from outside, by finding the processes whose name carries an execution's
+//! marker.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,9 +12,10 @@ use crate::world::now;
 
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// When processes of an execution were seen first and last, since 1970.
+/// The first and last times at which each execution's processes were observed, since the Unix epoch.
 pub(crate) type Seen = BTreeMap<String, (Duration, Duration)>;
 
+/// Polls the process list in the background.
 pub(crate) struct Watch {
     mark: String,
     seen: Arc<Mutex<Seen>>,

@@ -1,4 +1,4 @@
-//! Three JobTrackers and two agents, started as an operator would, and killed as no operator should.
+//! Runs three JobTrackers and two agents as an operator would start them, and lets tests kill them.
 
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -17,6 +17,7 @@ pub(crate) const GRACE: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(60);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
+/// The JobTracker and agent processes of one test.
 pub(crate) struct World {
     jobtrackers: Vec<Process>,
     agents: Vec<Process>,
