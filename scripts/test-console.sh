@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# Clicks through the console in a real browser, against clusters of the binary that is named. Further words choose among the parts
-# that tests/console/main.mjs lists. Installs what it needs: Chromium and Node by apt, the rest by npm beside the other tools.
+# Usage: test-console.sh BINARY [PART...]
+# Runs the console's browser tests against clusters of that binary. tests/console/main.mjs lists the parts; the default is all.
+# Installs missing dependencies: Chromium and Node with apt, and the npm packages into the tools directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 PLAYWRIGHT=1.66.1
 AXE=4.14.1
-# Several times what it takes on two free cores.
+# Several times the duration of a run on two idle cores.
 MINUTES_MAX=20
-RAFTSMAN=$(realpath "${1:?which raftsman?}")
+RAFTSMAN=$(realpath "${1:?pass the path of the raftsman binary}")
 RAFTSMAN_CONSOLE_TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/browser
 CHROMIUM=${CHROMIUM:-$(command -v chromium || command -v chromium-browser || command -v google-chrome || true)}
 shift
@@ -16,7 +17,7 @@ shift
 missing=()
 [ -n "$CHROMIUM" ] || missing+=(chromium)
 command -v npm > /dev/null || missing+=(nodejs npm)
-# Without a Chinese font its pictures show boxes.
+# Without a Chinese font, the screenshots show boxes instead of characters.
 fc-list :lang=zh 2> /dev/null | grep -q . || missing+=(fontconfig fonts-wqy-microhei)
 if [ ${#missing[@]} -gt 0 ]; then
     as_root=()

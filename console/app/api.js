@@ -1,13 +1,13 @@
-// The public HTTP API, and nothing else: what a page does, a script can do.
+// The client for the public HTTP API. The console uses no private endpoints, so a script can do anything that a page does.
 import { signal } from '@preact/signals'
 
 /**
- * What a proxy puts before all paths, such as `/scheduler`; empty without one. This file is `console/VERSION/app/api.js` below it.
- * Pages write their paths without it: it is added where they leave for the browser.
+ * The path prefix that a reverse proxy adds, such as `/scheduler`, or an empty string. It is derived from the URL of this file,
+ * `PREFIX/console/VERSION/app/api.js`. Pages omit the prefix; it is added to requests, links and history entries.
  */
 export const PREFIX = new URL('../../..', import.meta.url).pathname.slice(0, -1)
 
-/** A call that was refused, or got no answer. */
+/** A request that was rejected or got no response. `status` is 0 if there was no response. */
 export class ApiError extends Error {
   /** @param {number} status @param {any} body */
   constructor(status, body) {
@@ -23,79 +23,82 @@ export class ApiError extends Error {
   }
 }
 
-/** How far the clock of this machine is behind the JobTracker's, in milliseconds. */
-export const clockBehind = signal(0)
-/** Whether there is a leader to ask; `live.js` knows. */
-export const led = signal(true)
-/** Whether the cluster wants to know who calls, and does not. */
-export const stranger = signal(false)
-/** Who calls; nothing until that is known. @type {import('@preact/signals').Signal<{asked?: boolean, name?: string, role?: string, rights?: string[], node_groups?: string[], kinds?: string[]} | null>} */
+/** How far the browser's clock is behind the JobTracker's clock, in milliseconds. */
+export const clockOffset = signal(0)
+/** Whether the cluster has a leader. `live.js` updates it. */
+export const hasLeader = signal(true)
+/** Whether the cluster requires a token and the user is not logged in. */
+export const loginRequired = signal(false)
+/**
+ * The user's identity and permissions, or null until they are loaded. `asked` is true if authentication is enabled.
+ * @type {import('@preact/signals').Signal<{asked?: boolean, name?: string, role?: string, rights?: string[], node_groups?: string[], kinds?: string[]} | null>}
+ */
 export const caller = signal(null)
-/** Whether the last call reached the JobTracker. */
-export const answered = signal(true)
+/** Whether the last request reached the JobTracker. */
+export const reachable = signal(true)
 
-/** Longer than a JobTracker looks for a leader. */
-const LONGEST_CALL_MS = 15_000
-/** How long a click is repeated before it is given up. */
-const PATIENCE_MS = 45_000
+/** The timeout of one request. It exceeds the time that a JobTracker waits for a leader. */
+const REQUEST_TIMEOUT_MS = 15_000
+/** How long a write is retried before it fails. */
+const RETRY_TIMEOUT_MS = 45_000
 
 /** @typedef {Record<string, string | number | boolean | string[] | null | undefined>} Query */
 
 /** @param {Query} query */
-export function queryText(query) {
+export function queryString(query) {
   const text = new URLSearchParams()
   for (const [name, value] of Object.entries(query)) {
-    if (Array.isArray(value)) for (const one of value) text.append(name, one)
+    if (Array.isArray(value)) for (const item of value) text.append(name, item)
     else if (value !== undefined && value !== null && value !== '') text.set(name, String(value))
   }
   return String(text) && `?${text}`
 }
 
-/** One part of a path. @param {string} text */
-export const segment = (text) => encodeURIComponent(text)
+/** Encodes one segment of a URL path. @param {string} text */
+export const encodeSegment = (text) => encodeURIComponent(text)
 
-/** The path of a job `42.0`, or of its run `42.0/3`. @param {string} id */
+/** Returns the API path of a job (`42.0`) or a run (`42.0/3`). @param {string} id */
 export function jobPath(id) {
   const [job, run] = id.split('/')
-  return `/v1/jobs/${segment(job)}${run ? `/runs/${segment(run)}` : ''}`
+  return `/v1/jobs/${encodeSegment(job)}${run ? `/runs/${encodeSegment(run)}` : ''}`
 }
 
 /**
  * @param {string} method @param {string} url @param {unknown} [body]
- * @param {{signal?: AbortSignal, key?: string}} [how]
+ * @param {{signal?: AbortSignal, key?: string}} [options]
  * @returns {Promise<string>}
  */
-async function call(method, url, body, { signal, key } = {}) {
+async function send(method, url, body, { signal, key } = {}) {
   /** @type {Record<string, string>} */
   const headers = { accept: 'application/json' }
   if (body !== undefined) headers['content-type'] = 'application/json'
   if (key) headers['idempotency-key'] = key
   let response, text
   try {
-    const late = AbortSignal.timeout(LONGEST_CALL_MS)
+    const timeout = AbortSignal.timeout(REQUEST_TIMEOUT_MS)
     response = await fetch(PREFIX + url, {
       method,
       headers,
       body: body === undefined ? undefined : typeof body === 'string' ? body : JSON.stringify(body),
-      signal: signal ? AbortSignal.any([signal, late]) : late,
+      signal: signal ? AbortSignal.any([signal, timeout]) : timeout,
     })
     text = await response.text()
   } catch (error) {
     if (signal?.aborted) throw error
-    // Who is only slow is not gone.
-    if (/** @type {Error} */ (error).name !== 'TimeoutError') answered.value = false
+    // A timeout means that the JobTracker is slow, not that it is unreachable.
+    if (/** @type {Error} */ (error).name !== 'TimeoutError') reachable.value = false
     throw new ApiError(0, null)
   }
-  const error = response.ok ? undefined : errorOf(response.status, text)
-  answered.value = error?.reason !== 'UNREACHABLE'
-  if (answered.peek()) noteClock(response.headers.get('date'))
-  if (response.status === 401) stranger.value = true
+  const error = response.ok ? undefined : parseError(response.status, text)
+  reachable.value = error?.reason !== 'UNREACHABLE'
+  if (reachable.peek()) updateClockOffset(response.headers.get('date'))
+  if (response.status === 401) loginRequired.value = true
   if (error) throw error
   return text
 }
 
 /** A proxy's own 502, 503 or 504 page means that the JobTracker did not respond. @param {number} status @param {string} text */
-export function errorOf(status, text) {
+export function parseError(status, text) {
   let body
   try {
     body = JSON.parse(text)
@@ -107,49 +110,53 @@ export function errorOf(status, text) {
 }
 
 /** @param {string | null} date */
-function noteClock(date) {
-  const behind = date ? Date.parse(date) + 500 - Date.now() : 0
-  // The header has whole seconds.
-  const counts = Math.abs(behind) > 2000 ? Math.round(behind / 1000) * 1000 : 0
-  if (Math.abs(counts - clockBehind.peek()) > 1000) clockBehind.value = counts
+function updateClockOffset(date) {
+  const offset = date ? Date.parse(date) + 500 - Date.now() : 0
+  // The Date header has a resolution of one second, so small offsets are ignored.
+  const rounded = Math.abs(offset) > 2000 ? Math.round(offset / 1000) * 1000 : 0
+  if (Math.abs(rounded - clockOffset.peek()) > 1000) clockOffset.value = rounded
 }
 
 /** @param {string} path @param {Query} [query] @param {AbortSignal} [signal] @returns {Promise<any>} */
 export const get = async (path, query = {}, signal) =>
-  JSON.parse(await call('GET', path + queryText(query), undefined, { signal }))
+  JSON.parse(await send('GET', path + queryString(query), undefined, { signal }))
 
 /**
- * Reads what the cluster has; while nobody leads, what the asked JobTracker has.
+ * Reads from the leader. While there is no leader, falls back to a stale read from this JobTracker.
  * @param {string} path @param {Query} [query] @param {AbortSignal} [signal]
  */
 export const read = async (path, query, signal) => JSON.parse(await readText(path, query, signal))
 
-/** The same before it is parsed: JavaScript would round the numbers of payloads. @param {string} path @param {Query} [query] @param {AbortSignal} [signal] */
+/**
+ * Like `read`, but returns the JSON text, because parsing would round large numbers in payloads.
+ * @param {string} path @param {Query} [query] @param {AbortSignal} [signal]
+ */
 export async function readText(path, query = {}, signal) {
   const stale = { ...query, consistency: 'STALE' }
-  if (!led.peek()) return call('GET', path + queryText(stale), undefined, { signal })
+  if (!hasLeader.peek()) return send('GET', path + queryString(stale), undefined, { signal })
   try {
-    return await call('GET', path + queryText(query), undefined, { signal })
+    return await send('GET', path + queryString(query), undefined, { signal })
   } catch (error) {
     if (!(error instanceof ApiError) || error.reason !== 'NO_LEADER') throw error
-    return call('GET', path + queryText(stale), undefined, { signal })
+    return send('GET', path + queryString(stale), undefined, { signal })
   }
 }
 
-export const freshKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('')
+export const newIdempotencyKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('')
 
 /**
- * Changes something, once: while a leader is missing the same request is sent again under the same key.
+ * Sends a write request. After a retryable error, such as a missing leader, it is retried with the same idempotency key, so it is applied
+ * at most once.
  * @param {string} path @param {unknown} [body] @param {string} [method] @param {string} [key] @returns {Promise<any>}
  */
-export async function act(path, body = {}, method = 'POST', key = freshKey()) {
-  const until = Date.now() + PATIENCE_MS
-  for (let pause = 200; ; pause = Math.min(pause * 2, 2000)) {
+export async function write(path, body = {}, method = 'POST', key = newIdempotencyKey()) {
+  const deadline = Date.now() + RETRY_TIMEOUT_MS
+  for (let delay = 200; ; delay = Math.min(delay * 2, 2000)) {
     try {
-      return JSON.parse(await call(method, path, method === 'DELETE' ? undefined : body, { key }))
+      return JSON.parse(await send(method, path, method === 'DELETE' ? undefined : body, { key }))
     } catch (error) {
-      if (!(error instanceof ApiError) || !error.retryable || Date.now() > until) throw error
-      await new Promise((resume) => setTimeout(resume, pause))
+      if (!(error instanceof ApiError) || !error.retryable || Date.now() > deadline) throw error
+      await new Promise((resolve) => setTimeout(resolve, delay))
     }
   }
 }

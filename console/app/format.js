@@ -1,10 +1,10 @@
-// How times, spans, amounts and payloads are written.
+// Formats times, durations, numbers and payloads.
 import { language } from './i18n.js'
 
 const UNITS = /** @type {const} */ ([['day', 86_400_000], ['hour', 3_600_000], ['minute', 60_000], ['second', 1000]])
 
-/** `3 min. ago`, `in 8 sec.` @param {number} at @param {number} now */
-export function relative(at, now) {
+/** Formats a relative time, such as `3 min. ago` or `in 8 sec.` @param {number} at @param {number} now */
+export function relativeTime(at, now) {
   const distance = at - now
   const [unit, size] = UNITS.find(([, size]) => Math.abs(distance) >= size) ?? UNITS[3]
   const format = new Intl.RelativeTimeFormat(language(), { numeric: 'auto', style: 'short' })
@@ -16,35 +16,38 @@ export function relative(at, now) {
 const calendarDay = (at) => Math.floor((at - new Date(at).getTimezoneOffset() * 60_000) / 86_400_000)
 
 /** @param {string | number} at */
-export const clock = (at, seconds = true) =>
+export const timeOfDay = (at, seconds = true) =>
   new Date(at).toLocaleTimeString(language(), { hour: '2-digit', minute: '2-digit', second: seconds ? '2-digit' : undefined, hour12: false })
 
 /** @param {string | number} at */
 export const dateTime = (at) =>
   new Date(at).toLocaleString(language(), { dateStyle: 'medium', timeStyle: 'medium', hour12: false })
 
-/** What a time field says, as the API takes it. @param {string} local */
-export const instant = (local) => (local && !Number.isNaN(Date.parse(local)) ? new Date(local).toISOString() : undefined)
+/** Converts the value of a datetime-local input to an RFC 3339 timestamp for the API. @param {string} local */
+export const toTimestamp = (local) => (local && !Number.isNaN(Date.parse(local)) ? new Date(local).toISOString() : undefined)
 
-const SPANS = /** @type {Record<string, number>} */ ({ ms: 1, s: 1000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 })
+const UNIT_MS = /** @type {Record<string, number>} */ ({ ms: 1, s: 1000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 })
 
-/** `1m30s` of the API in milliseconds. @param {string | undefined} text */
-export function spanMs(text) {
+/** Parses an API duration such as `1m30s` into milliseconds. @param {string | undefined} text */
+export function parseDuration(text) {
   let sum = 0
-  for (const [, number, unit] of (text ?? '').matchAll(/([\d.]+)\s*([a-z]+)/g)) sum += Number(number) * (SPANS[unit] ?? 0)
+  for (const [, number, unit] of (text ?? '').matchAll(/([\d.]+)\s*([a-z]+)/g)) sum += Number(number) * (UNIT_MS[unit] ?? 0)
   return sum
 }
 
-/** The greater unit, and the smaller one unless it is 0. @param {number} great @param {string} unit @param {number} small @param {string} less */
-const both = (great, unit, small, less) => (small ? `${great} ${unit} ${small} ${less}` : `${great} ${unit}`)
+/**
+ * Formats a value in two units, and omits the minor one if it is 0.
+ * @param {number} major @param {string} majorUnit @param {number} minor @param {string} minorUnit
+ */
+const twoUnits = (major, majorUnit, minor, minorUnit) => (minor ? `${major} ${majorUnit} ${minor} ${minorUnit}` : `${major} ${majorUnit}`)
 
 /** @param {number} ms */
-export function span(ms) {
+export function duration(ms) {
   if (ms < 0) return '0 ms'
   if (ms < 1000) return `${Math.round(ms)} ms`
   if (ms < 60_000) return `${(ms / 1000).toFixed(ms < 10_000 ? 1 : 0)} s`
-  if (ms < 3_600_000) return both(Math.floor(ms / 60_000), 'min', Math.floor((ms % 60_000) / 1000), 's')
-  if (ms < 172_800_000) return both(Math.floor(ms / 3_600_000), 'h', Math.floor((ms % 3_600_000) / 60_000), 'min')
+  if (ms < 3_600_000) return twoUnits(Math.floor(ms / 60_000), 'min', Math.floor((ms % 60_000) / 1000), 's')
+  if (ms < 172_800_000) return twoUnits(Math.floor(ms / 3_600_000), 'h', Math.floor((ms % 3_600_000) / 60_000), 'min')
   return `${Math.round(ms / 86_400_000)} d`
 }
 
@@ -52,7 +55,7 @@ export function span(ms) {
 export const number = (amount) => new Intl.NumberFormat(language(), { maximumFractionDigits: amount < 10 ? 1 : 0 }).format(amount)
 
 /** @param {number} amount */
-export const short = (amount) =>
+export const compact = (amount) =>
   new Intl.NumberFormat(language(), { notation: 'compact', maximumFractionDigits: 1 }).format(amount)
 
 /** @param {number} size */
@@ -61,14 +64,17 @@ export function bytes(size) {
   return `${(size / 1024 ** step).toFixed(step && size / 1024 ** step < 100 ? 1 : 0)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][step]}`
 }
 
-/** A value in the unit that the API tells. @param {number} value @param {string} [unit] */
+/** Formats a value in the unit that the API reports. @param {number} value @param {string} [unit] */
 export const inUnit = (value, unit) =>
-  unit === 'ms' || unit === 'MILLISECONDS' ? span(value) : unit === 'bytes' || unit === 'BYTES' ? bytes(value) : short(value)
+  unit === 'ms' || unit === 'MILLISECONDS' ? duration(value) : unit === 'bytes' || unit === 'BYTES' ? bytes(value) : compact(value)
 
 const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g
 
-/** The text of one field of an answer, digit by digit as it came. @param {string} text @param {string[]} fields */
-export function exact(text, fields) {
+/**
+ * Returns the raw JSON text of the field at a path, without parsing it, so that numbers keep every digit.
+ * @param {string} text @param {string[]} fields
+ */
+export function rawField(text, fields) {
   const tokens = new RegExp(TOKENS)
   const next = () => tokens.exec(text)?.[0] ?? ''
   const skip = () => {
@@ -81,12 +87,12 @@ export function exact(text, fields) {
     } while (depth > 0)
   }
   next()
-  for (let wanted = 0; ; ) {
+  for (let matched = 0; ; ) {
     const name = next()
     if (!name.startsWith('"')) return undefined
     next()
-    if (JSON.parse(name) !== fields[wanted]) skip()
-    else if (++wanted === fields.length) {
+    if (JSON.parse(name) !== fields[matched]) skip()
+    else if (++matched === fields.length) {
       const start = tokens.lastIndex
       skip()
       return text.slice(start, tokens.lastIndex).trim()
@@ -98,8 +104,11 @@ export function exact(text, fields) {
   }
 }
 
-/** JSON with lines and indents; digits, order and texts stay. A text comes without its quotes. @param {string} json */
-export function pretty(json) {
+/**
+ * Pretty-prints JSON without changing numbers, key order or strings. A top-level string is returned without its quotes.
+ * @param {string} json
+ */
+export function prettyJson(json) {
   if (json.startsWith('"')) return JSON.parse(json)
   let [depth, out, last] = [0, '', '']
   const line = () => `\n${'  '.repeat(depth)}`

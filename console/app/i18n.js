@@ -1,49 +1,70 @@
-// The reader's language. All words are in `words/`, one file a language.
+// Language selection and translation. The messages are in `words/`.
 import { signal } from '@preact/signals'
 import en from '../words/en.js'
 
-/** @typedef {keyof typeof en} Word */
+/** @typedef {keyof typeof en} MessageKey */
+/** @typedef {{field: string, description: string}} Violation */
 
-const KEY = 'raftsman.language'
+const LANGUAGE_KEY = 'raftsman.language'
 export const LANGUAGES = { en: 'English', 'zh-CN': '简体中文' }
 
-/** `said` is what the API says in English, in the reader's language. @type {import('@preact/signals').Signal<{language: keyof typeof LANGUAGES, words: Record<Word, string>, said: Record<string, string>}>} */
-const chosen = signal({ language: 'en', words: en, said: {} })
+/**
+ * The active language. `server` translates the English texts that the API returns.
+ * @type {import('@preact/signals').Signal<{language: keyof typeof LANGUAGES, messages: Record<MessageKey, string>, server?: typeof import('../words/zh-said.js')}>}
+ */
+const locale = signal({ language: 'en', messages: en })
 
 /** @param {string} language */
-export async function speak(language, keep = true) {
-  if (keep) localStorage.setItem(KEY, language)
+export async function setLanguage(language, save = true) {
+  if (save) localStorage.setItem(LANGUAGE_KEY, language)
   const chinese = language.startsWith('zh')
-  const [words, said] = chinese ? (await Promise.all([import('../words/zh.js'), import('../words/zh-said.js')])).map((file) => file.default) : [en, {}]
-  chosen.value = { language: chinese ? 'zh-CN' : 'en', words: /** @type {Record<Word, string>} */ (words), said }
-  document.documentElement.lang = chosen.value.language
+  const [zh, server] = chinese ? await Promise.all([import('../words/zh.js'), import('../words/zh-said.js')]) : []
+  locale.value = { language: chinese ? 'zh-CN' : 'en', messages: zh?.default ?? en, server }
+  document.documentElement.lang = locale.value.language
 }
 
-export const speakAsReader = () => speak(localStorage.getItem(KEY) ?? navigator.language, false)
-export const language = () => chosen.value.language
+export const initLanguage = () => setLanguage(localStorage.getItem(LANGUAGE_KEY) ?? navigator.language, false)
+export const language = () => locale.value.language
 
-/** @param {Word} word @param {Record<string, unknown>} [values] for what stands in braces */
-export function t(word, values = {}) {
-  return filled(chosen.value.words[word] ?? word, values)
+/** @param {MessageKey} key @param {Record<string, unknown>} [values] the values of the `{placeholders}` */
+export function t(key, values = {}) {
+  return interpolate(locale.value.messages[key] ?? key, values)
 }
 
 /** @param {string} text @param {Record<string, unknown>} values */
-const filled = (text, values) => text.replace(/\{(\w+)\}/g, (_, name) => String(values[name] ?? ''))
+const interpolate = (text, values) => text.replace(/\{(\w+)\}/g, (_, name) => String(values[name] ?? ''))
 
-/** A sentence of the API in the reader's language, if it is known there. @param {string} name such as `alarm.dead_run` @param {string} english @param {Record<string, unknown>} [values] */
-export function said(name, english, values = {}) {
-  const text = chosen.value.said[name]
-  return text ? filled(text, values) : english
+/**
+ * Translates a server message by its key. Returns `english` if there is no translation.
+ * @param {string} key such as `alarm.dead_run` @param {string} english @param {Record<string, unknown>} [values]
+ */
+export function serverText(key, english, values = {}) {
+  const text = locale.value.server?.default[key]
+  return text ? interpolate(text, values) : english
 }
 
-/** Why a call was refused: what that means, and what the API says exactly. @param {{reason?: string, message: string}} error */
-export function refusal({ reason, message }) {
-  const meaning = said(`error.${reason}`, '')
-  return meaning ? `${meaning}（${message}）` : message
+/**
+ * Returns the text of an API error. Outside English, that is the translated reason followed by the server's message.
+ * @param {{reason?: string, message: string, violations?: Violation[]}} error
+ */
+export function errorText({ reason, message, violations = [] }) {
+  const summary = serverText(`error.${reason}`, '')
+  if (!summary) return message
+  // The server's message only repeats the violations, which the caller shows in translation.
+  return violations.length && violations.every(translatedViolation) ? summary : `${summary}（${message}）`
 }
 
-/** The word for a word of the API, such as `state.READY`; what is newer than this page is shown as it is. @param {string} of @param {string | undefined} word */
-export function term(of, word) {
-  const known = /** @type {Record<string, string>} */ (chosen.value.words)
-  return word ? (known[`${of}.${word}`] ?? word.toLowerCase().replaceAll('_', ' ')) : ''
+/** Describes why a field is invalid. Cron errors are translated; other descriptions stay in English. @param {Violation} violation */
+export const violationText = (violation) => translatedViolation(violation) ?? violation.description
+
+/** @param {Violation} violation */
+const translatedViolation = ({ field, description }) => (/\bcron\./.test(field) ? locale.value.server?.cronError(description) : undefined)
+
+/**
+ * Returns the label of an API enum value, such as `state.READY`. An unknown value from a newer server is shown in lower case.
+ * @param {string} prefix @param {string | undefined} value
+ */
+export function enumLabel(prefix, value) {
+  const known = /** @type {Record<string, string>} */ (locale.value.messages)
+  return value ? (known[`${prefix}.${value}`] ?? value.toLowerCase().replaceAll('_', ' ')) : ''
 }

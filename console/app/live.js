@@ -1,7 +1,7 @@
-// What is shown stays true: pages read again by themselves, and the leader's changes are told at once.
+// Keeps pages up to date: polling, Server-Sent Events, and the current leadership state.
 import { computed, effect, signal, untracked } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { answered, clockBehind, get, led, PREFIX, stranger } from './api.js'
+import { clockOffset, get, hasLeader, loginRequired, PREFIX, reachable } from './api.js'
 
 /** @typedef {{node_id?: string, name?: string, client_address?: string}} Address */
 
@@ -11,55 +11,55 @@ const RECONNECT_MS = 1000
 const visible = signal(!document.hidden)
 document.addEventListener('visibilitychange', () => (visible.value = !document.hidden))
 
-/** The reader wants things to stand still. */
+/** Whether the user has paused automatic refresh. */
 export const paused = signal(false)
-const still = computed(() => paused.value || !visible.value)
-/** Counts what was done here, so that lists show it without delay. */
-export const acts = signal(0)
+const refreshSuspended = computed(() => paused.value || !visible.value)
+/** Incremented after each write, which makes all polled data reload immediately. */
+export const writeCount = signal(0)
 
-/** The JobTracker's time, each second. */
+/** The JobTracker's time, updated every second. */
 export const now = signal(Date.now())
 setInterval(() => {
-  if (!still.peek()) now.value = Date.now() + clockBehind.peek()
+  if (!refreshSuspended.peek()) now.value = Date.now() + clockOffset.peek()
 }, 1000)
 
-/** @type {import('@preact/signals').Signal<{state: 'connecting' | 'led' | 'leaderless' | 'unreachable', leader?: Address, term?: number, since: number}>} */
+/** @type {import('@preact/signals').Signal<{state: 'connecting' | 'has-leader' | 'leaderless' | 'unreachable', leader?: Address, term?: number, since: number}>} */
 export const leadership = signal({ state: 'connecting', since: Date.now() })
 /** @type {import('@preact/signals').Signal<Address[]>} */
 export const jobtrackers = signal([])
 
-/** @param {'led' | 'leaderless' | 'unreachable'} state @param {{leader?: Address, term?: number}} [more] */
-function believe(state, more = {}) {
+/** @param {'has-leader' | 'leaderless' | 'unreachable'} state @param {{leader?: Address, term?: number}} [details] */
+function setLeadership(state, details = {}) {
   const before = leadership.peek()
-  leadership.value = { state, ...more, since: before.state === state ? before.since : Date.now() }
-  led.value = state !== 'leaderless'
+  leadership.value = { state, ...details, since: before.state === state ? before.since : Date.now() }
+  hasLeader.value = state !== 'leaderless'
 }
 
-/** What the JobTracker told last on the stream that is open. @type {any} */
-let told = null
-const believeTold = () => {
-  if (told?.available) believe('led', told.available)
-  else if (told) believe('leaderless', told.unavailable)
+/** The last message of the open leadership stream. @type {any} */
+let lastMessage = null
+const applyLastMessage = () => {
+  if (lastMessage?.available) setLeadership('has-leader', lastMessage.available)
+  else if (lastMessage) setLeadership('leaderless', lastMessage.unavailable)
 }
 effect(() => {
-  const there = answered.value
-  untracked(() => (there ? believeTold() : believe('unreachable')))
+  const isReachable = reachable.value
+  untracked(() => (isReachable ? applyLastMessage() : setLeadership('unreachable')))
 })
 
-// A browser has six connections for one host, all tabs together: hidden ones leave theirs.
+// A browser allows six connections per host across all tabs, so a hidden tab closes its stream.
 effect(() => {
-  if (!visible.value || stranger.value) return
+  if (!visible.value || loginRequired.value) return
   /** @param {any} message */
   const onMessage = (message) => {
-    told = message
-    if (told.jobtrackers?.length) jobtrackers.value = told.jobtrackers
-    believeTold()
+    lastMessage = message
+    if (lastMessage.jobtrackers?.length) jobtrackers.value = lastMessage.jobtrackers
+    applyLastMessage()
   }
   const onError = async () => {
-    told = null
+    lastMessage = null
     // EventSource hides the status. This call shows whether the stream failed only because a login is needed.
     await get('/v1/access/caller', {}, AbortSignal.timeout(RECONNECT_MS)).catch(() => {})
-    if (!told && !stranger.peek()) believe('unreachable')
+    if (!lastMessage && !loginRequired.peek()) setLeadership('unreachable')
   }
   return subscribe('/v1/leadership', onMessage, onError)
 })
@@ -90,41 +90,41 @@ function subscribe(url, onMessage, onError) {
 }
 
 /**
- * Reads now, whenever `inputs` change, after each act, and every so often while somebody looks. What was read stays while the
- * next answer is on its way, or does not come.
+ * Loads data on mount, when `inputs` change, after each write, and periodically while the tab is visible and refresh is not paused. The
+ * previous data is kept while a request is in flight or after it fails.
  * @template T
- * @param {(signal: AbortSignal) => Promise<T>} load @param {unknown[]} inputs @param {number} [every] milliseconds; 0 is once
+ * @param {(signal: AbortSignal) => Promise<T>} load @param {unknown[]} inputs @param {number} [interval] the polling interval in milliseconds; 0 disables polling
  * @returns {{data?: T, error?: any, reload: () => void}}
  */
-export function useLive(load, inputs, every = 2000) {
-  const [state, set] = useState(/** @type {{data?: T, error?: any}} */ ({}))
+export function usePolling(load, inputs, interval = 2000) {
+  const [state, setState] = useState(/** @type {{data?: T, error?: any}} */ ({}))
   const reload = useRef(() => {})
   useEffect(() => {
     /** @type {number | undefined} */
     let timer
     /** @type {AbortController | undefined} */
     let current
-    const round = async () => {
+    const poll = async () => {
       clearTimeout(timer)
       current?.abort()
-      const mine = new AbortController()
-      current = mine
+      const controller = new AbortController()
+      current = controller
       try {
-        const data = await load(mine.signal)
-        if (mine === current) set({ data })
+        const data = await load(controller.signal)
+        if (controller === current) setState({ data })
       } catch (error) {
-        if (mine === current) set((old) => ({ data: old.data, error }))
+        if (controller === current) setState((old) => ({ data: old.data, error }))
       }
-      if (mine === current && every && !still.peek()) timer = setTimeout(round, every)
+      if (controller === current && interval && !refreshSuspended.peek()) timer = setTimeout(poll, interval)
     }
-    reload.current = round
+    reload.current = poll
     let first = true
     const stop = effect(() => {
-      const halt = still.value
+      const suspended = refreshSuspended.value
       leadership.value.state
-      acts.value
+      writeCount.value
       untracked(() => {
-        if (first || !halt) round()
+        if (first || !suspended) poll()
         else clearTimeout(timer)
       })
       first = false
@@ -140,8 +140,8 @@ export function useLive(load, inputs, every = 2000) {
 }
 
 /**
- * Server-Sent Events for as long as somebody looks.
- * @param {string} url empty for none
+ * Subscribes to Server-Sent Events while the tab is visible and refresh is not paused.
+ * @param {string} url an empty string disables the subscription
  * @param {(message: any) => void} onMessage
  */
 export function useStream(url, onMessage) {
@@ -150,7 +150,7 @@ export function useStream(url, onMessage) {
   useEffect(() => {
     if (!url) return
     return effect(() => {
-      if (still.value) return
+      if (refreshSuspended.value) return
       return subscribe(url, (message) => latest.current(message))
     })
   }, [url])

@@ -1,92 +1,101 @@
-// The address bar has the whole view: path and query. Back and forward restore it.
+// Client-side routing. The URL's path and query hold the whole view state, so Back and Forward restore it.
 import { computed, effect, signal } from '@preact/signals'
-import { caller, PREFIX, queryText } from './api.js'
+import { caller, PREFIX, queryString } from './api.js'
 
 /** @param {Location | HTMLAnchorElement} address */
-const viewAt = ({ pathname, search }) => pathname.slice(PREFIX.length) + search
+const relativeUrl = ({ pathname, search }) => pathname.slice(PREFIX.length) + search
 
-/** The whole view, as another JobTracker would show it too. */
-export const here = signal(viewAt(location))
-addEventListener('popstate', () => (here.value = viewAt(location)))
+/** The current path and query without the proxy prefix. The same URL opens this view on any JobTracker. */
+export const currentUrl = signal(relativeUrl(location))
+addEventListener('popstate', () => (currentUrl.value = relativeUrl(location)))
 
-// The page names its icon from where it was loaded, and a browser reads that name anew at each address.
+// The icon's URL is relative, and a browser resolves it again after each navigation, so it is made absolute.
 const icon = /** @type {HTMLLinkElement} */ (document.querySelector('link[rel=icon]'))
 icon.setAttribute('href', icon.href)
 
-export const path = computed(() => here.value.split('?')[0])
-const query = computed(() => new URLSearchParams(here.value.split('?')[1] ?? ''))
+export const path = computed(() => currentUrl.value.split('?')[0])
+const query = computed(() => new URLSearchParams(currentUrl.value.split('?')[1] ?? ''))
 
-/** A word of the query; empty without it. @param {string} name */
-export const asked = (name) => query.value.get(name) ?? ''
+/** Returns a query parameter, or an empty string if it is absent. @param {string} name */
+export const queryParam = (name) => query.value.get(name) ?? ''
 
-/** This view with some words of its query changed; an empty one goes. @param {Record<string, string | number | undefined>} changes */
-export const changed = (changes) => path.value + queryText({ ...Object.fromEntries(query.value), ...changes })
+/**
+ * Returns the current URL with these query parameters changed. An empty value removes its parameter.
+ * @param {Record<string, string | number | undefined>} changes
+ */
+export const urlWith = (changes) => path.value + queryString({ ...Object.fromEntries(query.value), ...changes })
 
-/** Whether the reader's token is for some node groups or kinds alone: each of his calls has to name a group, or a job. */
-export const isNarrow = () => Boolean(caller.value?.node_groups?.length || caller.value?.kinds?.length)
-/** The node groups of his token; empty if he may name any. */
-export const ownGroups = () => caller.value?.node_groups ?? []
+/** Whether the user's token is restricted to some node groups or kinds. Such a token must name a group or job in each request. */
+export const isRestricted = () => Boolean(caller.value?.node_groups?.length || caller.value?.kinds?.length)
+/** The node groups that the user's token may access. An empty list means all. */
+export const allowedGroups = () => caller.value?.node_groups ?? []
 /** @param {string} group */
-export const isOwn = (group) => !ownGroups().length || ownGroups().includes(group)
+export const isGroupAllowed = (group) => !allowedGroups().length || allowedGroups().includes(group)
 
-const GROUP = 'raftsman.group'
-/** The one that he sees where none is named: the one that he saw last. */
-export function ownGroup() {
-  const last = localStorage.getItem(GROUP)
-  return last && isOwn(last) ? last : (ownGroups()[0] ?? 'default')
+const GROUP_KEY = 'raftsman.group'
+/** The node group that a restricted user sees when the URL names none: the last one viewed. */
+export function defaultGroup() {
+  const last = localStorage.getItem(GROUP_KEY)
+  return last && isGroupAllowed(last) ? last : (allowedGroups()[0] ?? 'default')
 }
 
-/** These are about all node groups unless the address names one. */
-const OF_GROUPS = new Set(['/', '/jobs', '/groups', '/tasktrackers', '/logs', '/monitor', '/feedback'])
+/** Pages that cover all node groups unless the URL names one. */
+const GROUP_PAGES = new Set(['/', '/jobs', '/groups', '/tasktrackers', '/logs', '/monitor', '/feedback'])
 
-/** The word of the query that names the node group; empty where none is needed. @param {string} at @param {URLSearchParams} query */
-function wordOfGroup(at, query) {
-  if (!OF_GROUPS.has(at) || query.get('job') || query.get('run')) return ''
-  if (at !== '/monitor') return 'group'
-  const of = query.get('of')
-  return of === 'JOBTRACKER' ? '' : of === 'TASKTRACKER' ? 'group' : 'name'
+/**
+ * Returns the query parameter that holds the node group, or an empty string if the view needs none.
+ * @param {string} pathname @param {URLSearchParams} query
+ */
+function groupParameter(pathname, query) {
+  if (!GROUP_PAGES.has(pathname) || query.get('job') || query.get('run')) return ''
+  if (pathname !== '/monitor') return 'group'
+  const scope = query.get('of')
+  return scope === 'JOBTRACKER' ? '' : scope === 'TASKTRACKER' ? 'group' : 'name'
 }
-/** The node group that this view names, and by which word. */
-export const viewed = computed(() => {
-  const word = wordOfGroup(path.value, query.value)
-  return { word, group: asked(word) }
+/** The node group of the current view, and the query parameter that holds it. */
+export const viewedGroup = computed(() => {
+  const parameter = groupParameter(path.value, query.value)
+  return { parameter, group: queryParam(parameter) }
 })
 effect(() => {
-  const { group } = viewed.value
-  if (isNarrow() && group && isOwn(group)) localStorage.setItem(GROUP, group)
+  const { group } = viewedGroup.value
+  if (isRestricted() && group && isGroupAllowed(group)) localStorage.setItem(GROUP_KEY, group)
 })
 
-/** The address with the node group that is shown there, so that it shows everybody the same. @param {string} url */
-function settled(url) {
-  const [at, text] = url.split('?')
+/** Adds a restricted user's default node group to a URL, so that a shared link opens the same view for every user. @param {string} url */
+function withDefaultGroup(url) {
+  const [pathname, text] = url.split('?')
   const query = new URLSearchParams(text)
-  const word = isNarrow() && wordOfGroup(at, query)
-  if (!word || query.get(word)) return url
-  // A group that is unfolded is meant.
-  const open = at === '/groups' && query.get('open')
-  query.set(word, open && isOwn(open) ? open : ownGroup())
-  return `${at}?${query}`
+  const parameter = isRestricted() && groupParameter(pathname, query)
+  if (!parameter || query.get(parameter)) return url
+  // An expanded group takes precedence over the default group.
+  const open = pathname === '/groups' && query.get('open')
+  query.set(parameter, open && isGroupAllowed(open) ? open : defaultGroup())
+  return `${pathname}?${query}`
 }
 
-/** @param {string} to @param {{replace?: boolean}} [how] */
-export function go(to, { replace = false } = {}) {
-  const url = settled(to)
-  if (url === here.peek()) return
+/** @param {string} to @param {{replace?: boolean}} [options] */
+export function navigate(to, { replace = false } = {}) {
+  const url = withDefaultGroup(to)
+  if (url === currentUrl.peek()) return
   history[replace ? 'replaceState' : 'pushState'](null, '', PREFIX + url)
-  here.value = url
+  currentUrl.value = url
 }
 
-/** Changes the query; typing leaves no trail in the history. @param {Record<string, string | number | undefined>} changes */
-export const ask = (changes, replace = false) => go(changed(changes), { replace })
+/**
+ * Changes query parameters. With `replace`, as for typing in a filter, no history entry is added.
+ * @param {Record<string, string | number | undefined>} changes
+ */
+export const setQuery = (changes, replace = false) => navigate(urlWith(changes), { replace })
 
-const SERVED = /^\/(v1|docs|openapi\.json|metrics|console)([/?]|$)/
+const SERVER_PATHS = /^\/(v1|docs|openapi\.json|metrics|console)([/?]|$)/
 
-// Links are links: a new tab, a copied address and a middle click work as anywhere.
+// Only plain left clicks are intercepted, so opening a new tab, copying a link and middle clicks work as usual.
 document.addEventListener('click', (event) => {
   const link = event.target instanceof Element && event.target.closest('a[href]')
   if (!(link instanceof HTMLAnchorElement) || event.defaultPrevented || event.button !== 0) return
   if (event.metaKey || event.ctrlKey || event.shiftKey || event.altKey || link.target) return
-  if (link.origin !== location.origin || SERVED.test(viewAt(link)) || link.hash) return
+  if (link.origin !== location.origin || SERVER_PATHS.test(relativeUrl(link)) || link.hash) return
   event.preventDefault()
-  go(viewAt(link))
+  navigate(relativeUrl(link))
 })

@@ -1,156 +1,167 @@
-// Acts on many jobs. What is meant is a list of ids that this page keeps, so that neither a leader that dies nor a reload stops it.
+// Bulk actions on jobs and runs. The tab keeps the list of target IDs and sends it in batches, so an action survives both a leader failure
+// and a page reload.
 import { signal } from '@preact/signals'
-import { act, freshKey } from '../app/api.js'
+import { newIdempotencyKey, write } from '../app/api.js'
 import { html } from '../app/html.js'
-import { acts } from '../app/live.js'
+import { writeCount } from '../app/live.js'
 import { number } from '../app/format.js'
 import { t } from '../app/i18n.js'
-import { HARM, OF_RUNS, refusal } from './job-actions.js'
+import { cancelLabel, DESTRUCTIVE_ACTIONS, rejectionText, RUN_ACTIONS } from './job-actions.js'
 import { Copy } from './common.js'
 import { Button } from './permissions.js'
-import { confirm, explained, reasonField, say } from './notifications.js'
+import { confirm, errorDetails, notify, reasonField } from './notifications.js'
 import { JobTargets } from './bulk-targets.js'
 
-/** @typedef {import('./job-actions.js').Name} Name */
+/** @typedef {import('./job-actions.js').ActionName} ActionName */
 /**
- * @typedef {{name: Name, reason: string, key: string, began: number, of: number, asked: number, refused: Record<string, string[]>, halted?: string}} Work
- * `asked` of all ids have their answer. `key` and that number name each step, so that none is done twice. `halted` says why it
- * stands still.
+ * @typedef {{name: ActionName, reason: string, key: string, began: number, of: number, asked: number, refused: Record<string, string[]>, halted?: string}} BulkState
+ * The progress of a bulk action, as stored in sessionStorage. `of` is the number of targets, and `asked` the number already processed.
+ * `key` and `asked` form each batch's idempotency key, so no batch is applied twice. `refused` lists the rejected IDs by reason.
+ * `halted` is the reason that the action has stopped.
  */
 
-const STEP = 250
-/** Of each reason the ids of so many are shown. */
-const SHOWN = 200
+const BATCH_SIZE = 250
+/** The maximum number of IDs shown for each rejection reason. */
+const SHOWN_IDS_MAX = 200
 
-/** Shorter than the cluster remembers which steps it has done. */
-const KEPT_MS = 12 * 3_600_000
+/** How long an interrupted action can be resumed. This is shorter than the time that the cluster retains idempotency keys. */
+const RESUMABLE_MS = 12 * 3_600_000
 
-/** What a reload finds again: it is this tab's alone. */
-const IDS = 'raftsman.bulk.ids'
-const WORK = 'raftsman.bulk.work'
+/** The sessionStorage keys from which this tab resumes after a reload. */
+const IDS_KEY = 'raftsman.bulk.ids'
+const STATE_KEY = 'raftsman.bulk.work'
 
-/** @type {import('@preact/signals').Signal<Work | null>} */
-const work = signal(null)
+/** @type {import('@preact/signals').Signal<BulkState | null>} */
+const state = signal(null)
 /** @type {string[]} */
 let ids = []
 let running = false
 
-/** The ids of all that a filter gives now, and whether there are more than can be taken. @param {Record<string, any>} filter @returns {Promise<{ids: string[], more?: boolean}>} */
-export const select = (filter) => {
+/**
+ * Returns the IDs that currently match a filter. `more` is true if the matches exceed the selection limit.
+ * @param {Record<string, any>} filter @returns {Promise<{ids: string[], more?: boolean}>}
+ */
+export const selectMatching = (filter) => {
   const nested = /** @type {Record<string, any>} */ ({})
   for (const [name, value] of Object.entries(filter)) {
-    const [of, part] = name.split('.')
+    const [field, subfield] = name.split('.')
     if (value === undefined || value === '') continue
-    if (part) nested[of] = { ...nested[of], [part]: value }
-    else nested[of] = value
+    if (subfield) nested[field] = { ...nested[field], [subfield]: value }
+    else nested[field] = value
   }
-  return act('/v1/jobs/select', nested)
+  return write('/v1/jobs/select', nested)
 }
 
-/** Once as it begins and once as the page goes: steps that were done since are asked for again, and answer the same. */
-function keep() {
-  if (!work.peek()) return
+/**
+ * Saves the progress, at the start and when the page unloads. Batches that completed after the last save are sent again and return their
+ * original response.
+ */
+function save() {
+  if (!state.peek()) return
   try {
-    sessionStorage.setItem(IDS, ids.join(' '))
-    sessionStorage.setItem(WORK, JSON.stringify(work.peek()))
+    sessionStorage.setItem(IDS_KEY, ids.join(' '))
+    sessionStorage.setItem(STATE_KEY, JSON.stringify(state.peek()))
   } catch {
-    // A browser that keeps nothing still does it, as long as the page is open.
+    // Without storage, the action still runs as long as the page stays open.
   }
 }
-addEventListener('pagehide', keep)
+addEventListener('pagehide', save)
 
-function forget() {
-  work.value = null
-  sessionStorage.removeItem(IDS)
-  sessionStorage.removeItem(WORK)
+function clear() {
+  state.value = null
+  sessionStorage.removeItem(IDS_KEY)
+  sessionStorage.removeItem(STATE_KEY)
 }
 
-/** @param {Name} name @param {string[]} picked @param {() => void} onStart */
-async function begin(name, picked, onStart) {
-  if (running) return say('odd', t('bulk.busy'))
-  // Of a job with many runs that were picked, the job is meant once.
-  const targets = OF_RUNS.has(name) ? picked : [...new Set(picked.map((id) => id.split('/')[0]))]
-  const what = t(`act.${name}`)
+/** @param {ActionName} name @param {string[]} selected @param {() => void} onStart */
+async function start(name, selected, onStart) {
+  if (running) return notify('warn', t('bulk.busy'))
+  // An action on whole jobs targets each job once, even if several of its runs are selected.
+  const targets = RUN_ACTIONS.has(name) ? selected : [...new Set(selected.map((id) => id.split('/')[0]))]
+  const action = t(`job.action.${name}`)
   const count = number(targets.length)
-  const widens = !OF_RUNS.has(name) && picked.some((id) => id.includes('/'))
-  const text = html`${widens && html`<strong>${t('bulk.whole.jobs')}</strong> `}${t(`bulk.effect.${name}`)}`
-  const body = html`<${JobTargets} ids=${targets} /><small class="faint">${t('ask.many.more')}</small>`
-  const answer = await confirm({ title: t(OF_RUNS.has(name) ? 'ask.runs' : 'ask.jobs', { what, count }), text, body, fields: [reasonField()], action: what, harm: HARM.has(name) })
-  if (!answer || running) return
+  const affectsWholeJobs = !RUN_ACTIONS.has(name) && selected.some((id) => id.includes('/'))
+  const text = html`${affectsWholeJobs && html`<strong>${t('bulk.whole.jobs')}</strong> `}${t(`bulk.effect.${name}`)}`
+  const body = html`<${JobTargets} ids=${targets} /><small class="muted">${t('confirm.background')}</small>`
+  const confirmed = await confirm({ title: t(RUN_ACTIONS.has(name) ? 'confirm.runs' : 'confirm.jobs', { action, count }), text, body, fields: [reasonField()], action, cancelLabel: cancelLabel(name), destructive: DESTRUCTIVE_ACTIONS.has(name) })
+  if (!confirmed || running) return
   onStart()
   ids = targets
-  work.value = { name, reason: answer.reason, key: freshKey(), began: Date.now(), of: ids.length, asked: 0, refused: {} }
-  keep()
-  go()
+  state.value = { name, reason: confirmed.reason, key: newIdempotencyKey(), began: Date.now(), of: ids.length, asked: 0, refused: {} }
+  save()
+  sendBatches()
 }
 
-/** Step after step from where it is. */
-async function go() {
+/** Sends the remaining batches one at a time. */
+async function sendBatches() {
   if (running) return
   running = true
-  for (let now = work.value; now && !now.halted && now.asked < now.of; now = work.value) {
-    const { name, reason, key, asked } = now
-    const step = ids.slice(asked, asked + STEP)
+  for (let current = state.value; current && !current.halted && current.asked < current.of; current = state.value) {
+    const { name, reason, key, asked: processed } = current
+    const batch = ids.slice(processed, processed + BATCH_SIZE)
     try {
-      const answer = await act('/v1/jobs/act', { act: name.toUpperCase(), ids: step, reason }, 'POST', `${key}-${asked}`)
-      const refused = { ...now.refused }
-      for (const one of answer.refused ?? []) {
-        const why = refusal(name, one)
-        refused[why] ??= []
-        refused[why].push(one.id)
+      const response = await write('/v1/jobs/act', { act: name.toUpperCase(), ids: batch, reason }, 'POST', `${key}-${processed}`)
+      const rejected = { ...current.refused }
+      for (const rejection of response.refused ?? []) {
+        const reason = rejectionText(name, rejection)
+        rejected[reason] ??= []
+        rejected[reason].push(rejection.id)
       }
-      if (work.value) work.value = { ...work.value, asked: asked + step.length, refused }
+      if (state.value) state.value = { ...state.value, asked: processed + batch.length, refused: rejected }
     } catch (error) {
-      if (work.value) work.value = { ...work.value, halted: explained(error) }
+      if (state.value) state.value = { ...state.value, halted: errorDetails(error) }
     }
   }
   running = false
-  acts.value += 1
-  const end = work.value
-  if (end && end.asked === end.of) say(refusedOf(end) ? 'odd' : 'good', summary(end))
+  writeCount.value += 1
+  const last = state.value
+  if (last && last.asked === last.of) notify(rejectedCount(last) ? 'warn' : 'good', summary(last))
 }
 
-/** @param {Work} of */
-const refusedOf = (of) => Object.values(of.refused).reduce((sum, some) => sum + some.length, 0)
-/** @param {Work} of */
-const summary = (of) => t('bulk.done', { what: t(`act.${of.name}`), done: number(of.asked - refusedOf(of)), of: number(of.of) })
+/** @param {BulkState} progress */
+const rejectedCount = (progress) => Object.values(progress.refused).reduce((sum, rejectedIds) => sum + rejectedIds.length, 0)
+/** @param {BulkState} progress */
+const summary = (progress) => t('bulk.done', { action: t(`job.action.${progress.name}`), done: number(progress.asked - rejectedCount(progress)), total: number(progress.of) })
 
-/** What to do with what is picked. @param {{picked: Set<string>, names: Name[], onClear: () => void, children?: any}} props */
-export const Picked = ({ picked, names, onClear, children }) => html`<div class="picked-bar" role="region" aria-label=${t('picked')}>
-  <strong>${t('picked.count', { count: number(picked.size) })}</strong>${children}
-  ${names.map((name) => html`<${Button} needs="SUBMIT" onClick=${() => begin(name, [...picked], onClear)}>${t(`act.${name}`)}<//>`)}
-  <button type="button" class="quiet" onClick=${onClear}>${t('clear')}</button>
+/**
+ * The toolbar with the actions for the selected rows.
+ * @param {{selected: Set<string>, names: ActionName[], onClear: () => void, children?: any}} props
+ */
+export const SelectionBar = ({ selected, names, onClear, children }) => html`<div class="selection-bar" role="region" aria-label=${t('selection')}>
+  <strong>${t('selection.count', { count: number(selected.size) })}</strong>${children}
+  ${names.map((name) => html`<${Button} needs="SUBMIT" onClick=${() => start(name, [...selected], onClear)}>${t(`job.action.${name}`)}<//>`)}
+  <button type="button" class="ghost" onClick=${onClear}>${t('clear')}</button>
 </div>`
 
-/** How far it is, on whichever page one is, and each refusal with its jobs. */
-export function Progress() {
-  const now = work.value
-  if (!now) return null
-  const over = now.asked === now.of
-  /** @param {string} [why] */
-  const halt = (why) => {
-    work.value = { ...now, halted: why }
-    go()
+/** The progress of the bulk action and its rejected targets, grouped by reason. It is shown on every page. */
+export function BulkProgress() {
+  const current = state.value
+  if (!current) return null
+  const finished = current.asked === current.of
+  /** @param {string} [reason] */
+  const setHalted = (reason) => {
+    state.value = { ...current, halted: reason }
+    sendBatches()
   }
   return html`<section class="card progress" aria-label=${t('progress')}>
-    <div class="card-head"><h2>${summary(now)}</h2><div class="acts">
-      ${!over && (now.halted ? html`<button type="button" class="main" onClick=${() => halt()}>${t('bulk.go.on')}</button>` : html`<button type="button" onClick=${() => halt(t('bulk.halted'))}>${t('stop')}</button>`)}
-      ${(over || now.halted) && html`<button type="button" class="quiet" onClick=${forget}>${t('close')}</button>`}</div></div>
-    <progress max=${now.of} value=${now.asked} aria-label=${t('progress')}></progress>
-    ${!over && html`<p class=${now.halted ? 'trouble' : 'faint'}>${now.halted} ${t('bulk.left', { count: number(now.of - now.asked) })}</p>`}
-    ${Object.entries(now.refused).map(([why, some]) => html`<details><summary>${number(some.length)} × ${why}</summary><p class="ids">${some.slice(0, SHOWN).map((id) => html`<a href=${`/jobs/${id.split('/')[0]}`}>${id}</a> `)}${some.length > SHOWN ? '…' : ''}<${Copy} text=${some.join('\n')} /></p></details>`)}
+    <div class="card-head"><h2>${summary(current)}</h2><div class="actions">
+      ${!finished && (current.halted ? html`<button type="button" class="primary" onClick=${() => setHalted()}>${t('bulk.continue')}</button>` : html`<button type="button" onClick=${() => setHalted(t('bulk.stopped'))}>${t('stop')}</button>`)}
+      ${(finished || current.halted) && html`<button type="button" class="ghost" onClick=${clear}>${t('close')}</button>`}</div></div>
+    <progress max=${current.of} value=${current.asked} aria-label=${t('progress')}></progress>
+    ${!finished && html`<p class=${current.halted ? 'error-text' : 'muted'}>${current.halted} ${t('bulk.remaining', { count: number(current.of - current.asked) })}</p>`}
+    ${Object.entries(current.refused).map(([reason, rejectedIds]) => html`<details><summary>${number(rejectedIds.length)} × ${reason}</summary><p class="ids">${rejectedIds.slice(0, SHOWN_IDS_MAX).map((id) => html`<a href=${`/jobs/${id.split('/')[0]}`}>${id}</a> `)}${rejectedIds.length > SHOWN_IDS_MAX ? '…' : ''}<${Copy} text=${rejectedIds.join('\n')} /></p></details>`)}
   </section>`
 }
 
-/** What this tab had begun before it was loaded again goes on. */
-function goOn() {
-  const kept = sessionStorage.getItem(WORK)
-  if (!kept) return
-  const was = /** @type {Work} */ (JSON.parse(kept))
-  ids = (sessionStorage.getItem(IDS) ?? '').split(' ')
-  const isOver = was.asked === was.of
-  if (ids.length !== was.of || (!isOver && Date.now() - was.began > KEPT_MS)) return forget()
-  work.value = was
-  if (!isOver) go()
+/** Resumes the action that this tab started before a reload. */
+function resumeSaved() {
+  const json = sessionStorage.getItem(STATE_KEY)
+  if (!json) return
+  const saved = /** @type {BulkState} */ (JSON.parse(json))
+  ids = (sessionStorage.getItem(IDS_KEY) ?? '').split(' ')
+  const finished = saved.asked === saved.of
+  if (ids.length !== saved.of || (!finished && Date.now() - saved.began > RESUMABLE_MS)) return clear()
+  state.value = saved
+  if (!finished) sendBatches()
 }
-goOn()
+resumeSaved()

@@ -1,8 +1,8 @@
 // Lists the targets of a bulk action in its confirmation dialog.
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
-import { useLive } from '../app/live.js'
-import { asked } from '../app/route.js'
+import { usePolling } from '../app/live.js'
+import { queryParam } from '../app/route.js'
 import { number } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Copy } from './common.js'
@@ -13,7 +13,7 @@ const LISTED_MAX = 50
 
 /** @param {{ids: string[], describe: (id: string) => any}} props `describe` returns the content that precedes an id */
 export const Targets = ({ ids, describe }) => html`<div class="targets">
-  <ul tabindex="0" aria-label=${t('bulk.targets')}>${ids.slice(0, LISTED_MAX).map((id) => html`<li key=${id}>${describe(id)} <span class="faint id">${id}</span></li>`)}</ul>
+  <ul tabindex="0" aria-label=${t('bulk.targets')}>${ids.slice(0, LISTED_MAX).map((id) => html`<li key=${id}>${describe(id)} <span class="muted id">${id}</span></li>`)}</ul>
   ${ids.length > LISTED_MAX && html`<p>${t('bulk.unlisted', { count: number(ids.length - LISTED_MAX) })} <${Copy} text=${ids.join('\n')} /></p>`}
 </div>`
 
@@ -21,7 +21,7 @@ export const Targets = ({ ids, describe }) => html`<div class="targets">
 export function JobTargets({ ids }) {
   const jobOf = (/** @type {string} */ id) => id.split('/')[0]
   const job_ids = [...new Set(ids.slice(0, LISTED_MAX).map(jobOf))]
-  const { data } = useLive((signal) => read('/v1/jobs', { job_ids, node_group: asked('group'), page_size: LISTED_MAX }, signal), [ids], 0)
+  const { data } = usePolling((signal) => read('/v1/jobs', { job_ids, node_group: queryParam('group'), page_size: LISTED_MAX }, signal), [ids], 0)
   /** @param {string} id */
   const describe = (id) => {
     const spec = data?.jobs.find((/** @type {any} */ job) => job.job_id === jobOf(id))?.spec

@@ -1,13 +1,13 @@
-// What every page is made of: states, times, tables, choices, messages.
+// Components that all pages share: icons, state badges, times, cards, tables, tabs, filters and messages.
 import { useEffect, useRef } from 'preact/hooks'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
-import { now, useLive } from '../app/live.js'
-import { ask, asked, changed, isNarrow, ownGroups } from '../app/route.js'
-import { dateTime, relative } from '../app/format.js'
-import { refusal, t, term } from '../app/i18n.js'
+import { now, usePolling } from '../app/live.js'
+import { allowedGroups, isRestricted, queryParam, setQuery, urlWith } from '../app/route.js'
+import { dateTime, inUnit, number, relativeTime } from '../app/format.js'
+import { enumLabel, errorText, serverText, t } from '../app/i18n.js'
 
-const SHAPES = {
+const ICON_PATHS = {
   overview: 'M4 13h6V4H4zM14 20h6V4h-6zM4 20h6v-3H4z',
   jobs: 'M4 6h16M4 12h16M4 18h10',
   groups: 'M12 4 4 8l8 4 8-4zM4 12l8 4 8-4M4 16l8 4 8-4',
@@ -26,20 +26,20 @@ const SHAPES = {
   more: 'M6 12h.01M12 12h.01M18 12h.01',
   close: 'M6 6l12 12M18 6 6 18',
   menu: 'M4 7h16M4 12h16M4 17h16',
-  fold: 'M9 6l6 6-6 6',
+  chevron: 'M9 6l6 6-6 6',
   copy: 'M9 9h10v11H9zM15 9V4H5v11h4',
 }
 
-/** @param {{name: keyof typeof SHAPES}} props */
-export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${SHAPES[name]} /></svg>`
+/** @param {{name: keyof typeof ICON_PATHS}} props */
+export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICON_PATHS[name]} /></svg>`
 
-/** The state of a job or run: a colour, a shape and a word. @param {{state?: string, note?: string}} props */
-export const State = ({ state, note }) => html`<span class="state ${(state ?? '').toLowerCase()}" title=${note}>${term('state', state)}</span>`
+/** A state badge with a colour, a symbol and a label. @param {{state?: string, note?: string}} props */
+export const StateBadge = ({ state, note }) => html`<span class="state ${(state ?? '').toLowerCase()}" title=${note}>${enumLabel('state', state)}</span>`
 
-/** How long ago, or how soon; the exact time stands behind it. @param {{at?: string, live?: boolean}} props */
+/** A relative time, with the exact time in its tooltip. @param {{at?: string, live?: boolean}} props */
 export function Time({ at, live = true }) {
-  if (!at) return html`<span class="faint">–</span>`
-  const text = live ? relative(Date.parse(at), now.value) : dateTime(at)
+  if (!at) return html`<span class="muted">–</span>`
+  const text = live ? relativeTime(Date.parse(at), now.value) : dateTime(at)
   return html`<time datetime=${at} title=${`${dateTime(at)}\n${at}`}>${text}</time>`
 }
 
@@ -50,7 +50,7 @@ export function Heading({ title, about, children }) {
   }, [title])
   return html`<header class="heading">
     <div><h1 tabindex="-1">${title}</h1>${about && html`<p class="about">${about}</p>`}</div>
-    <div class="acts">${children}</div>
+    <div class="actions">${children}</div>
   </header>`
 }
 
@@ -60,14 +60,25 @@ export const Card = ({ title, note, class: name = '', children }) => html`<secti
   ${children}
 </section>`
 
-/** Why there is nothing, and what to do about it. @param {{title: string, children?: any}} props */
-export const Empty = ({ title, children }) => html`<div class="empty"><p><strong>${title}</strong></p>${children && html`<div>${children}</div>`}</div>`
+/** An empty state, with an optional hint or next step. @param {{title: string, children?: any}} props */
+export const EmptyState = ({ title, children }) => html`<div class="empty"><p><strong>${title}</strong></p>${children && html`<div>${children}</div>`}</div>`
 
-/** What went wrong with reading; old data may still stand below. @param {{error: any, stale?: boolean}} props */
-export const Trouble = ({ error, stale }) =>
+/** The error of a failed read. With `stale`, it adds that the data below is out of date. @param {{error: any, stale?: boolean}} props */
+export const LoadError = ({ error, stale }) =>
   error
-    ? html`<p class="trouble" role="alert">${error.reason === 'UNREACHABLE' ? t('unreachable') : refusal(error)}${stale ? ` ${t('stale')}` : ''}</p>`
+    ? html`<p class="error-text" role="alert">${error.reason === 'UNREACHABLE' ? t('unreachable') : errorText(error)}${stale ? ` ${t('stale')}` : ''}</p>`
     : null
+
+/** Formats a value in the unit of an alarm. @param {any} alarm @param {number} [value] */
+export const alarmValue = ({ unit }, value = 0) => (unit === 'percent' ? `${value}%` : unit === 'runs' ? number(value) : inUnit(value, unit))
+
+/** Returns an alarm's message in the user's language. @param {any} alarm */
+export function alarmText(alarm) {
+  const { rule, subject, text } = alarm
+  // Two rules each cover a second condition that needs its own message.
+  const variant = rule === 'clock_skew' && subject === 'cluster time' ? '.cluster' : rule === 'token_expiry' && !alarm.value ? '.expired' : ''
+  return serverText(`alarm.${rule}${variant}`, text, { subject, value: alarmValue(alarm, alarm.value), threshold: alarmValue(alarm, alarm.threshold) })
+}
 
 /** @param {{text: string}} props */
 export const Code = ({ text }) => html`<div class="code"><pre tabindex="0">${text}</pre><${Copy} text=${text} /></div>`
@@ -76,7 +87,7 @@ export const Code = ({ text }) => html`<div class="code"><pre tabindex="0">${tex
 export function Copy({ text }) {
   const button = useRef(/** @type {HTMLButtonElement | null} */ (null))
   const copy = async () => {
-    // The clipboard is there on https and loopback alone.
+    // The Clipboard API is available only over HTTPS and on loopback addresses.
     if (navigator.clipboard) await navigator.clipboard.writeText(text)
     else {
       const field = document.body.appendChild(document.createElement('textarea'))
@@ -88,127 +99,133 @@ export function Copy({ text }) {
     button.current?.classList.add('done')
     setTimeout(() => button.current?.classList.remove('done'), 1200)
   }
-  return html`<button type="button" ref=${button} class="quiet copy" onClick=${copy} aria-label=${t('copy')} title=${t('copy')}><${Icon} name="copy" /></button>`
+  return html`<button type="button" ref=${button} class="ghost copy" onClick=${copy} aria-label=${t('copy')} title=${t('copy')}><${Icon} name="copy" /></button>`
 }
 
-/** @typedef {{label: string, cell: (row: any) => any, class?: string, by?: (row: any) => string | number}} Column `by` sorts tables that are whole */
+/** @typedef {{label: string, cell: (row: any) => any, class?: string, by?: (row: any) => string | number}} Column `by` is the sort key, for tables without pagination */
 
 /**
  * @param {{label: string, columns: (Column | false)[], rows: any[], keyOf: (row: any) => string,
- *   picked?: Set<string>, onPick?: (keys: Set<string>) => void, unfold?: (row: any) => any, plain?: boolean}} props
- * `plain` tables have nothing to click, so the keyboard reaches them themselves
+ *   selected?: Set<string>, onSelect?: (keys: Set<string>) => void, renderDetails?: (row: any) => any, plain?: boolean}} props
+ * A `plain` table has no focusable content, so the table itself is focusable for keyboard scrolling.
  */
-export function Table({ label, columns, rows, keyOf, picked, onPick, unfold, plain }) {
-  const open = asked('open')
-  const shown = /** @type {Column[]} */ (columns.filter(Boolean))
-  const sort = Number(asked('sort') || 0)
-  const by = shown[Math.abs(sort) - 1]?.by
+export function Table({ label, columns, rows, keyOf, selected, onSelect, renderDetails, plain }) {
+  const open = queryParam('open')
+  const visible = /** @type {Column[]} */ (columns.filter(Boolean))
+  const sort = Number(queryParam('sort') || 0)
+  const by = visible[Math.abs(sort) - 1]?.by
   if (by) rows = rows.toSorted((a, b) => (by(a) < by(b) ? -1 : by(a) > by(b) ? 1 : 0) * Math.sign(sort))
-  const all = picked && rows.length > 0 && rows.every((row) => picked.has(keyOf(row)))
-  const width = shown.length + (picked ? 1 : 0) + (unfold ? 1 : 0)
-  /** @param {string[]} keys @param {boolean} yes */
-  const pick = (keys, yes) => {
-    const next = new Set(picked)
-    for (const key of keys) yes ? next.add(key) : next.delete(key)
-    onPick?.(next)
+  const all = selected && rows.length > 0 && rows.every((row) => selected.has(keyOf(row)))
+  const width = visible.length + (selected ? 1 : 0) + (renderDetails ? 1 : 0)
+  /** @param {string[]} keys @param {boolean} checked */
+  const setSelected = (keys, checked) => {
+    const next = new Set(selected)
+    for (const key of keys) checked ? next.add(key) : next.delete(key)
+    onSelect?.(next)
   }
   return html`<div class="scroll" tabindex=${plain ? 0 : undefined}><table aria-label=${label}>
     <thead><tr>
-      ${picked && html`<th class="tick"><input type="checkbox" aria-label=${t('pick.all')} checked=${all} onChange=${(/** @type {any} */ e) => pick(rows.map(keyOf), e.target.checked)} /></th>`}
-      ${unfold && html`<th class="tick"><span class="unseen">${t('details')}</span></th>`}
-      ${shown.map((column, index) => {
-        const at = index + 1
-        const order = Math.abs(sort) === at && by ? (sort > 0 ? 'ascending' : 'descending') : undefined
-        const label = column.label || html`<span class="unseen">${t('acts')}</span>`
-        return html`<th scope="col" class=${column.class} aria-sort=${order}>${column.by ? html`<a href=${changed({ sort: sort === at ? -at : at })}>${label}</a>` : label}</th>`
+      ${selected && html`<th class="control-cell"><input type="checkbox" aria-label=${t('select.page')} checked=${all} onChange=${(/** @type {any} */ e) => setSelected(rows.map(keyOf), e.target.checked)} /></th>`}
+      ${renderDetails && html`<th class="control-cell"><span class="visually-hidden">${t('details')}</span></th>`}
+      ${visible.map((column, index) => {
+        const position = index + 1
+        const order = Math.abs(sort) === position && by ? (sort > 0 ? 'ascending' : 'descending') : undefined
+        const label = column.label || html`<span class="visually-hidden">${t('actions')}</span>`
+        return html`<th scope="col" class=${column.class} aria-sort=${order}>${column.by ? html`<a href=${urlWith({ sort: sort === position ? -position : position })}>${label}</a>` : label}</th>`
       })}
     </tr></thead>
     <tbody>${rows.map((row) => {
       const key = keyOf(row)
-      const unfolded = unfold && open === key
-      return html`<tr key=${key} class=${picked?.has(key) ? 'picked' : ''}>
-          ${picked && html`<td class="tick"><input type="checkbox" aria-label=${t('pick.one', { name: key })} checked=${picked.has(key)} onChange=${(/** @type {any} */ e) => pick([key], e.target.checked)} /></td>`}
-          ${unfold && html`<td class="tick"><button type="button" class="quiet fold" aria-expanded=${unfolded ? 'true' : 'false'} aria-label=${`${t('details')} ${key}`} onClick=${() => ask({ open: unfolded ? undefined : key }, true)}><${Icon} name="fold" /></button></td>`}
-          ${shown.map((column) => html`<td class=${column.class} data-label=${column.label}>${column.cell(row)}</td>`)}
+      const expanded = renderDetails && open === key
+      return html`<tr key=${key} class=${selected?.has(key) ? 'selected' : ''}>
+          ${selected && html`<td class="control-cell"><input type="checkbox" aria-label=${t('select.one', { name: key })} checked=${selected.has(key)} onChange=${(/** @type {any} */ e) => setSelected([key], e.target.checked)} /></td>`}
+          ${renderDetails && html`<td class="control-cell"><button type="button" class="ghost expander" aria-expanded=${expanded ? 'true' : 'false'} aria-label=${`${t('details')} ${key}`} onClick=${() => setQuery({ open: expanded ? undefined : key }, true)}><${Icon} name="chevron" /></button></td>`}
+          ${visible.map((column) => html`<td class=${column.class} data-label=${column.label}>${column.cell(row)}</td>`)}
         </tr>
-        ${unfolded && html`<tr key=${`${key} more`} class="more"><td colspan=${width}>${unfold(row)}</td></tr>`}`
+        ${expanded && html`<tr key=${`${key} details`} class="expanded"><td colspan=${width}>${renderDetails(row)}</td></tr>`}`
     })}</tbody>
   </table></div>`
 }
 
-/** The way to older pages and back to the first. @param {{next?: string, total?: number, rows: number}} props */
-export const Pager = ({ next, total, rows }) => html`<nav class="pager" aria-label=${t('pages')}>
-  <span class="faint">${total === undefined ? t('rows', { rows }) : t('rows.of', { rows, total })}</span>
-  ${asked('page') && html`<a href=${changed({ page: undefined })}>${t('first')}</a>`}
-  ${next && html`<a href=${changed({ page: next })}>${t('next')}</a>`}
+/** The row count, and links to the first and the next page. @param {{next?: string, total?: number, rows: number}} props */
+export const Pager = ({ next, total, rows }) => html`<nav class="pager" aria-label=${t('pagination')}>
+  <span class="muted">${total === undefined ? t('rows', { rows }) : t('rows.of', { rows, total })}</span>
+  ${queryParam('page') && html`<a href=${urlWith({ page: undefined })}>${t('page.first')}</a>`}
+  ${next && html`<a href=${urlWith({ page: next })}>${t('page.next')}</a>`}
 </nav>`
 
 /**
- * Links to parts of a page that the address names. What one part knows by `name`, another does not.
- * @param {{label: string, name?: string, items: {value: string, text: string, count?: string, why?: string}[]}} props
- * `why` the reader may not see a part
+ * Tabs whose selection is stored in a query parameter. Switching tabs clears the `name` filter, because names differ between tabs.
+ * @param {{label: string, name?: string, items: {value: string, text: string, count?: string, disabledReason?: string}[]}} props
+ * A tab with a `disabledReason` is disabled.
  */
 export const Tabs = ({ label, name = 'tab', items }) => html`<nav class="tabs" aria-label=${label}>${items.map(
-  ({ value, text, count, why }) => html`<a href=${changed({ name: undefined, [name]: value, page: undefined, open: undefined })} aria-current=${asked(name) === value ? 'page' : undefined} aria-disabled=${why ? 'true' : undefined} title=${why || undefined} aria-description=${why || undefined}>
+  ({ value, text, count, disabledReason }) => html`<a href=${urlWith({ name: undefined, [name]: value, page: undefined, open: undefined })} aria-current=${queryParam(name) === value ? 'page' : undefined} aria-disabled=${disabledReason ? 'true' : undefined} title=${disabledReason || undefined} aria-description=${disabledReason || undefined}>
     ${text}${count && html`<span class="count">${count}</span>`}</a>`,
 )}</nav>`
 
 /**
- * A filter that lives in the address.
- * @param {{name: string, label: string, type?: string, options?: (string | [string, string])[], suggest?: string[], always?: boolean}} props
- * with `always` it is never empty
+ * A filter whose value is stored in a query parameter.
+ * @param {{name: string, label: string, type?: string, options?: (string | [string, string])[], suggest?: string[], required?: boolean}} props
+ * A `required` filter cannot be empty.
  */
-export function Filter({ name, label, type = 'search', options, suggest, always }) {
-  const value = asked(name)
+export function Filter({ name, label, type = 'search', options, suggest, required }) {
+  const value = queryParam(name)
   /** @param {any} event */
   const change = (event) => {
-    ask({ [name]: event.target.value, page: undefined, open: undefined }, !options)
-    // What was emptied may have got its value back.
-    if (always) event.target.value = asked(name)
+    setQuery({ [name]: event.target.value, page: undefined, open: undefined }, !options)
+    // Clearing a required filter restores its default value.
+    if (required) event.target.value = queryParam(name)
   }
   if (!options) {
     return html`<label class="filter"><span>${label}</span>
-      <input type=${type} value=${value} ...${{ [always ? 'onChange' : 'onInput']: change }} list=${suggest && `of-${name}`} spellcheck=${false} autocomplete="off" step=${type === 'datetime-local' ? 1 : undefined} />
-      ${suggest && html`<datalist id=${`of-${name}`}>${suggest.map((one) => html`<option value=${one} />`)}</datalist>`}</label>`
+      <input type=${type} value=${value} ...${{ [required ? 'onChange' : 'onInput']: change }} list=${suggest && `suggestions-${name}`} spellcheck=${false} autocomplete="off" step=${type === 'datetime-local' ? 1 : undefined} />
+      ${suggest && html`<datalist id=${`suggestions-${name}`}>${suggest.map((item) => html`<option value=${item} />`)}</datalist>`}</label>`
   }
   return html`<label class="filter"><span>${label}</span><select value=${value} onChange=${change}>
-    ${!(always && value) && html`<option value="">${t('any')}</option>`}
-    ${options.map((option) => (typeof option === 'string' ? [option, option] : option)).map(([one, text]) => html`<option value=${one}>${text}</option>`)}
+    ${!(required && value) && html`<option value="">${t('any')}</option>`}
+    ${options.map((option) => (typeof option === 'string' ? [option, option] : option)).map(([item, text]) => html`<option value=${item}>${text}</option>`)}
     ${value && !options.some((option) => (typeof option === 'string' ? option : option[0]) === value) && html`<option value=${value}>${value}</option>`}
   </select></label>`
 }
 
 /** Less common filters. They are expanded while any is set, and the summary counts those that are. @param {{filters: string[], options?: string[], children?: any}} props */
 export function MoreFilters({ filters, options = [], children }) {
-  const active = filters.filter(asked).length
-  return html`<details open=${active > 0 || options.some(asked)}><summary>${active ? t('more.active', { count: active }) : t('more')}</summary><div class="filters">${children}</div></details>`
+  const active = filters.filter(queryParam).length
+  return html`<details open=${active > 0 || options.some(queryParam)}><summary>${active ? t('more.filters.active', { count: active }) : t('more.filters')}</summary><div class="filters">${children}</div></details>`
 }
 
-/** How something is shown, kept in the address; the first one needs no word there. @param {{name: string, label: string, options: [string, string][]}} props */
-export const Choice = ({ name, label, options }) => html`<label class="filter"><span>${label}</span><select onChange=${(/** @type {any} */ event) => ask({ [name]: event.target.value, page: undefined })}>
-  ${options.map(([value, text]) => html`<option value=${value} selected=${asked(name) === value}>${text}</option>`)}</select></label>`
+/**
+ * A display option that is stored in a query parameter. The first option is the default and needs no parameter.
+ * @param {{name: string, label: string, options: [string, string][]}} props
+ */
+export const DisplayOption = ({ name, label, options }) => html`<label class="filter"><span>${label}</span><select onChange=${(/** @type {any} */ event) => setQuery({ [name]: event.target.value, page: undefined })}>
+  ${options.map(([value, text]) => html`<option value=${value} selected=${queryParam(name) === value}>${text}</option>`)}</select></label>`
 
-/** The node groups that a page offers, with their counts; of a narrow reader's the one that is shown. @param {number} every */
-export function useGroups(every) {
-  const node_group = isNarrow() ? asked('group') : ''
-  const load = async (/** @type {AbortSignal} */ signal) => (isNarrow() && !node_group ? [] : (await read('/v1/groups', { node_group }, signal)).node_groups)
-  return /** @type {any[]} */ (useLive(load, [node_group], every).data ?? [])
+/** Polls the node groups and their counts. A restricted user gets only the selected group. @param {number} interval */
+export function useGroups(interval) {
+  const node_group = isRestricted() ? queryParam('group') : ''
+  const load = async (/** @type {AbortSignal} */ signal) => (isRestricted() && !node_group ? [] : (await read('/v1/groups', { node_group }, signal)).node_groups)
+  return /** @type {any[]} */ (usePolling(load, [node_group], interval).data ?? [])
 }
 
-/** The choice of a node group. Who has a token for some chooses among those, and one always. @param {{name?: string, groups?: string[]}} props */
+/**
+ * The node group filter. A user whose token is restricted to some groups must select exactly one of them.
+ * @param {{name?: string, groups?: string[]}} props
+ */
 export function GroupFilter({ name = 'group', groups = [] }) {
-  const own = ownGroups()
-  // A token for kinds alone may name any group, but not ask which there are.
-  return html`<${Filter} name=${name} label=${t('group')} options=${own.length ? own : isNarrow() ? undefined : groups} always=${isNarrow()} />`
+  const allowed = allowedGroups()
+  // A token that is restricted only by kind may name any group but cannot list them, so it gets a text input.
+  return html`<${Filter} name=${name} label=${t('group')} options=${allowed.length ? allowed : isRestricted() ? undefined : groups} required=${isRestricted()} />`
 }
 
-/** The same where all are shown unless the address names one. */
-export const OneGroup = () => (isNarrow() || asked('group')) && html`<form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}><${GroupFilter} /></form>`
+/** The node group filter for pages that normally show all groups. It appears for a restricted user or if the URL names a group. */
+export const OptionalGroupFilter = () => (isRestricted() || queryParam('group')) && html`<form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}><${GroupFilter} /></form>`
 
-/** How full something is. @param {{used: number, of: number}} props */
-export const Fill = ({ used, of }) => html`<span class="fill"><meter min="0" max=${Math.max(of, 1)} value=${used} aria-hidden="true"></meter>${used}<span class="faint">/${of}</span></span>`
+/** A usage meter, such as busy slots out of all slots. @param {{used: number, total: number}} props */
+export const UsageMeter = ({ used, total }) => html`<span class="usage"><meter min="0" max=${Math.max(total, 1)} value=${used} aria-hidden="true"></meter>${used}<span class="muted">/${total}</span></span>`
 
-/** Names and what they are. @param {{of: [string, any][]}} props */
-export const Facts = ({ of }) => html`<dl class="facts">${of
+/** A list of labels and values. Empty values are omitted. @param {{items: [string, any][]}} props */
+export const Properties = ({ items }) => html`<dl class="properties">${items
   .filter(([, value]) => value !== undefined && value !== '' && value !== null && value !== false)
   .map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`

@@ -1,23 +1,23 @@
-// Each answer of a list has looked at a bounded number of rows: a rare match may be far down.
+// Continues a search across empty pages. Each list request scans a bounded number of rows, so a rare match can be many pages away.
 import { read } from '../app/api.js'
-import { ask } from '../app/route.js'
+import { setQuery } from '../app/route.js'
 import { t } from '../app/i18n.js'
-import { say } from './notifications.js'
+import { notify } from './notifications.js'
 
 /**
- * Goes on until there is a match, and opens its page.
- * @param {string} path @param {import('../app/api.js').Query} query @param {string | undefined} token after what to go on
- * @param {(answer: any) => unknown[]} rowsOf @param {(looked: number) => void} tell how many answers came
+ * Requests pages until one has a match, and opens that page.
+ * @param {string} path @param {import('../app/api.js').Query} query @param {string | undefined} token the page token to start from
+ * @param {(response: any) => unknown[]} rowsOf @param {(looked: number) => void} onProgress receives the number of pages requested
  */
-export async function lookFurther(path, query, token, rowsOf, tell) {
+export async function findNextMatch(path, query, token, rowsOf, onProgress) {
   const view = location.search
-  for (let looked = 1; token && location.search === view; looked += 1) {
-    tell(looked)
+  for (let pages = 1; token && location.search === view; pages += 1) {
+    onProgress(pages)
     const page = await read(path, { ...query, page_token: token })
     if (rowsOf(page).length) break
     token = page.next_page_token
   }
   if (location.search !== view) return
-  if (token) ask({ page: token })
-  else say('odd', t('jobs.no.match'))
+  if (token) setQuery({ page: token })
+  else notify('warn', t('no.results'))
 }

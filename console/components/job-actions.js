@@ -1,59 +1,65 @@
-// What can be done to jobs and runs, one or many, and what each answer means.
+// Actions on jobs and runs: the requests, the outcome messages, and the button for a single job or run.
 import { useRef } from 'preact/hooks'
-import { act, jobPath } from '../app/api.js'
+import { jobPath, write } from '../app/api.js'
 import { html } from '../app/html.js'
-import { t, term } from '../app/i18n.js'
+import { enumLabel, t } from '../app/i18n.js'
 import { Icon } from './common.js'
 import { Button } from './permissions.js'
 import { confirm, perform, reasonField } from './notifications.js'
 
-/** @typedef {'suspend' | 'resume' | 'trigger' | 'retry' | 'dismiss' | 'terminate' | 'cancel' | 'delete'} Name */
+/** @typedef {'suspend' | 'resume' | 'trigger' | 'retry' | 'dismiss' | 'terminate' | 'cancel' | 'delete'} ActionName */
 
-/** The answers that mean that it was done now. */
-const DONE = new Set(['SUSPENDED', 'RESUMED', 'TRIGGERED', 'ACCEPTED', 'DISMISSED', 'REQUESTED', 'CANCELLED', 'CANCEL_REQUESTED', 'DELETED'])
-/** Of these a run may be meant; the others are of its whole job. */
-export const OF_RUNS = new Set(['retry', 'dismiss', 'terminate'])
-export const HARM = new Set(['dismiss', 'terminate', 'cancel', 'delete'])
+/** The outcomes that mean that this request changed something. */
+const APPLIED_OUTCOMES = new Set(['SUSPENDED', 'RESUMED', 'TRIGGERED', 'ACCEPTED', 'DISMISSED', 'REQUESTED', 'CANCELLED', 'CANCEL_REQUESTED', 'DELETED'])
+/** The actions that can target a single run. All others apply to the whole job. */
+export const RUN_ACTIONS = new Set(['retry', 'dismiss', 'terminate'])
+export const DESTRUCTIVE_ACTIONS = new Set(['dismiss', 'terminate', 'cancel', 'delete'])
 
-/** @param {Name} name @param {string} id of a job or a run @param {string} [reason] */
-export function request(name, id, reason) {
-  const path = jobPath(OF_RUNS.has(name) ? id : id.split('/')[0])
+/** The label that closes an action's dialog. "Cancel" would be ambiguous beside "Cancel job". @param {ActionName} name */
+export const cancelLabel = (name) => t(name === 'cancel' ? 'back' : 'cancel')
+
+/** @param {ActionName} name @param {string} id the ID of a job or a run @param {string} [reason] */
+export function sendAction(name, id, reason) {
+  const path = jobPath(RUN_ACTIONS.has(name) ? id : id.split('/')[0])
   const body = reason ? { reason } : {}
-  return name === 'delete' ? act(path + (reason ? `?reason=${encodeURIComponent(reason)}` : ''), undefined, 'DELETE') : act(`${path}/${name}`, body)
+  return name === 'delete' ? write(path + (reason ? `?reason=${encodeURIComponent(reason)}` : ''), undefined, 'DELETE') : write(`${path}/${name}`, body)
 }
 
-/** @param {Name} name @param {any} answer */
-export const told = (name, answer) => {
-  const done = DONE.has(answer.outcome) && !(name === 'suspend' && answer.outcome === 'CANCEL_REQUESTED')
-  return { tone: /** @type {'good' | 'odd'} */ (done ? 'good' : 'odd'), text: term(`did.${name}`, answer.outcome) }
+/** @param {ActionName} name @param {any} response */
+export const describeOutcome = (name, response) => {
+  const applied = APPLIED_OUTCOMES.has(response.outcome) && !(name === 'suspend' && response.outcome === 'CANCEL_REQUESTED')
+  return { tone: /** @type {'good' | 'warn'} */ (applied ? 'good' : 'warn'), text: enumLabel(`outcome.${name}`, response.outcome) }
 }
 
-/** Why one of many was refused. @param {Name} name @param {{outcome: string, message: string}} refused */
-export const refusal = (name, { outcome, message }) => {
-  const word = /** @type {import('../app/i18n.js').Word} */ (`did.${name}.${outcome}`)
-  return t(word) === word ? message : t(word)
+/** Returns why one target of a bulk action was rejected. @param {ActionName} name @param {{outcome: string, message: string}} rejection */
+export const rejectionText = (name, { outcome, message }) => {
+  const key = /** @type {import('../app/i18n.js').MessageKey} */ (`outcome.${name}.${outcome}`)
+  return t(key) === key ? message : t(key)
 }
 
-/** One act on one job or run: asks if it does harm, says what became of it. @param {{name: Name, id: string, called?: string, main?: boolean, onDone?: (answer: any) => void}} props */
-export function Act({ name, id, called = id, main, onDone }) {
+/**
+ * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.
+ * @param {{name: ActionName, id: string, label?: string, primary?: boolean, onDone?: (response: any) => void}} props
+ */
+export function ActionButton({ name, id, label = id, primary, onDone }) {
   // Without a leader a request can take many seconds. Another click in that time must not send a second one.
   const inFlight = useRef(false)
   const click = async () => {
     if (inFlight.current) return
-    const what = t(`act.${name}`)
+    const action = t(`job.action.${name}`)
     let reason = ''
-    if (HARM.has(name)) {
-      const answer = await confirm({ title: t('ask.one', { what, name: called }), text: t(`ask.${/** @type {'cancel'} */ (name)}`), fields: [reasonField()], action: what, harm: true })
-      if (!answer) return
-      reason = answer.reason
+    if (DESTRUCTIVE_ACTIONS.has(name)) {
+      const confirmed = await confirm({ title: t('confirm.one', { action, name: label }), text: t(`confirm.${/** @type {'cancel'} */ (name)}`), fields: [reasonField()], action, cancelLabel: cancelLabel(name), destructive: true })
+      if (!confirmed) return
+      reason = confirmed.reason
     }
     inFlight.current = true
-    const answer = await perform(`${what} ${called}`, () => request(name, id, reason), (answer) => {
-      const { tone, text } = told(name, answer)
-      return { tone, text: html`<b>${called}</b> ${text}` }
+    const response = await perform(`${action} ${label}`, () => sendAction(name, id, reason), (response) => {
+      const { tone, text } = describeOutcome(name, response)
+      return { tone, text: html`<b>${label}</b> ${text}` }
     })
     inFlight.current = false
-    if (answer) onDone?.(answer)
+    if (response) onDone?.(response)
   }
-  return html`<${Button} needs="SUBMIT" class=${main ? 'main' : HARM.has(name) ? 'harmful' : ''} onClick=${click}>${name === 'trigger' && html`<${Icon} name="play" />`}${t(`act.${name}`)}<//>`
+  return html`<${Button} needs="SUBMIT" class=${primary ? 'primary' : DESTRUCTIVE_ACTIONS.has(name) ? 'danger-text' : ''} onClick=${click}>${name === 'trigger' && html`<${Icon} name="play" />`}${t(`job.action.${name}`)}<//>`
 }

@@ -1,26 +1,32 @@
-// How many rows a list of jobs has, for tiles and tabs.
+// Counts the rows of job lists, for the overview's tiles and the queue tabs.
 import { read } from '../app/api.js'
-import { short } from '../app/format.js'
+import { compact } from '../app/format.js'
 
-/** Rows that are counted one by one, each few seconds, where the cluster does not know how many there are. */
+/** The maximum number of rows to fetch and count when the API reports no total. Counts are refreshed every few seconds. */
 const COUNTED_MAX = 100
 
-/** What the groups count of a list that may be longer: it has as many rows at least. @type {Record<string, string>} */
-const AT_LEAST = { WAITING: 'waiting', CRON: 'cron', REPEAT: 'repeat' }
+/** For each queue, the node group counter that is a lower bound of its length. @type {Record<string, string>} */
+const LOWER_BOUNDS = { WAITING: 'waiting', CRON: 'cron', REPEAT: 'repeat' }
 
-/** @typedef {{rows: number, more: boolean}} Count with `more` there are at least so many */
+/** @typedef {{rows: number, more: boolean}} Count if `more` is true, `rows` is a lower bound */
 
-/** How many rows the list has that this asks for. @param {import('../app/api.js').Query} query @param {AbortSignal} signal @returns {Promise<Count>} */
-export async function count(query, signal) {
+/**
+ * Counts the rows that match a query.
+ * @param {import('../app/api.js').Query} query @param {AbortSignal} signal @returns {Promise<Count>}
+ */
+export async function countJobs(query, signal) {
   const page = (/** @type {number} */ page_size) => read('/v1/jobs', { ...query, page_size }, signal)
   let { jobs, total, next_page_token } = await page(1)
   if (total === undefined && next_page_token) ({ jobs, total, next_page_token } = await page(COUNTED_MAX))
   return { rows: total ?? jobs.length, more: total === undefined && Boolean(next_page_token) }
 }
 
-/** A count as one reads it. @param {Count} count @param {{counts: any}[]} groups those that are all in the list @param {string} queue */
-export function counted({ rows, more }, groups, queue) {
-  if (!more) return short(rows)
-  const known = groups.reduce((all, { counts }) => all + (counts[AT_LEAST[queue]] ?? 0), 0)
-  return `${short(Math.max(rows, known))}+`
+/**
+ * Formats a count, with a `+` if it is a lower bound.
+ * @param {Count} count @param {{counts: any}[]} groups the node groups that the list covers completely @param {string} queue
+ */
+export function formatCount({ rows, more }, groups, queue) {
+  if (!more) return compact(rows)
+  const known = groups.reduce((all, { counts }) => all + (counts[LOWER_BOUNDS[queue]] ?? 0), 0)
+  return `${compact(Math.max(rows, known))}+`
 }

@@ -1,21 +1,21 @@
-// A job as a form has it: every field a text, and the way from there to the API and back. A form shows less than a job has: what
-// nobody changes in it stays as it is stored. What was typed is kept in this tab until it is submitted.
-import { freshKey } from '../app/api.js'
+// The job form's draft, and its conversion to and from an API job. The form shows only some of a job's fields; the others keep their stored
+// values. The draft is saved in this tab's sessionStorage until it is submitted.
+import { newIdempotencyKey } from '../app/api.js'
 import { jobtrackers } from '../app/live.js'
-import { here } from '../app/route.js'
+import { currentUrl } from '../app/route.js'
 
-/** @typedef {{spec: any, payload: string | undefined}} Stored the job as the API has it, and its payload if that is text */
+/** @typedef {{spec: any, payload: string | undefined}} Stored an existing job's spec, and its payload if that is text */
 /**
  * @typedef {{task_id: string, node_group: string, kind: string, payload: string, params: string, content_type: string,
  *   when: 'now' | 'at' | 'delay' | 'cron' | 'repeat', at: string, delay: string,
  *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string,
  *   priority: string, retries: string, backoff: 'fixed' | 'exponential', pause: string, run_timeout: string, start_deadline: string,
  *   relies: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string,
- *   stored?: Stored}} Draft `stored` is what it was made from
+ *   stored?: Stored}} Draft `stored` is the job that is being edited or cloned
  */
 
 /** @returns {Draft} */
-export const blank = () => ({
+export const emptyDraft = () => ({
   task_id: '', node_group: 'default', kind: '', payload: '', params: '', content_type: '',
   when: 'now', at: '', delay: '10m',
   expression: '0 0 2 * * ?', time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC', dst: '', interval: '10m', count: '', first: '',
@@ -23,31 +23,31 @@ export const blank = () => ({
   relies: true, misfire: 'once', catch_up: '10', on_conflict: 'REJECT', feedback: '',
 })
 
-/** An instant as a field of this machine's time has it. @param {string} time */
-const local = (time) => new Date(Date.parse(time) - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
+/** Converts a timestamp to the value of a datetime-local input in the browser's time zone. @param {string} time */
+const toLocalInput = (time) => new Date(Date.parse(time) - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
 
-const BREAK = /[\r\n]/
+const LINE_BREAK = /[\r\n]/
 
-/** A value of several lines stands on one, as JSON has it. @param {any} spec */
-const linesOf = (spec) => Object.entries(spec.params ?? {}).map(([name, value]) => `${name}=${BREAK.test(value) ? JSON.stringify(value) : value}`).join('\n')
+/** Formats parameters as `name=value` lines. A multi-line value is written as a JSON string. @param {any} spec */
+const formatParams = (spec) => Object.entries(spec.params ?? {}).map(([name, value]) => `${name}=${LINE_BREAK.test(value) ? JSON.stringify(value) : value}`).join('\n')
 
-/** The draft of an edit or a copy. @param {Stored} stored @returns {Draft} */
-export function formOf(stored) {
+/** Returns the draft for editing or cloning a job. @param {Stored} stored @returns {Draft} */
+export function draftOf(stored) {
   const { spec, payload } = stored
   const retry = spec.retry ?? {}
   return {
-    ...blank(),
+    ...emptyDraft(),
     task_id: spec.task_id,
     node_group: spec.node_group,
     kind: spec.kind,
     payload: payload ?? '',
-    params: linesOf(spec),
+    params: formatParams(spec),
     content_type: spec.content_type ?? '',
     when: spec.cron ? 'cron' : spec.repeat ? 'repeat' : spec.trigger_time ? 'at' : spec.trigger_delay ? 'delay' : 'now',
-    ...(spec.trigger_time && { at: local(spec.trigger_time) }),
+    ...(spec.trigger_time && { at: toLocalInput(spec.trigger_time) }),
     ...(spec.trigger_delay && { delay: spec.trigger_delay }),
     ...(spec.cron && { expression: spec.cron.expression, time_zone: spec.cron.time_zone || 'UTC', dst: spec.cron.dst ?? '' }),
-    ...(spec.repeat && { interval: spec.repeat.interval, count: spec.repeat.count > 0 ? String(spec.repeat.count) : '', first: spec.repeat.first_time ? local(spec.repeat.first_time) : '' }),
+    ...(spec.repeat && { interval: spec.repeat.interval, count: spec.repeat.count > 0 ? String(spec.repeat.count) : '', first: spec.repeat.first_time ? toLocalInput(spec.repeat.first_time) : '' }),
     priority: spec.priority === undefined ? '' : String(spec.priority),
     retries: retry.retries_max ? String(retry.retries_max) : '',
     backoff: retry.exponential ? 'exponential' : 'fixed',
@@ -62,36 +62,36 @@ export function formOf(stored) {
   }
 }
 
-/** Whether its payload is one that a form cannot show. @param {Draft} draft */
-export const hasBytes = ({ payload, stored }) => !payload && Boolean(stored) && stored?.payload === undefined && Boolean(stored?.spec.payload_base64)
+/** Whether the stored payload is binary, so that the form cannot show it. @param {Draft} draft */
+export const hasBinaryPayload = ({ payload, stored }) => !payload && Boolean(stored) && stored?.payload === undefined && Boolean(stored?.spec.payload_base64)
 
-/** What a line says after its `=`, in a form that has values of several lines. @param {string} text */
-function unfolded(text) {
+/** Decodes a parameter value that is a JSON string with line breaks. Other values are returned unchanged. @param {string} text */
+function decodeMultiline(text) {
   try {
     const value = JSON.parse(text)
-    return typeof value === 'string' && BREAK.test(value) ? value : text
+    return typeof value === 'string' && LINE_BREAK.test(value) ? value : text
   } catch {
     return text
   }
 }
 
-/** `name=value` each. @param {Draft} draft */
-function params({ params, stored }) {
-  const value = Object.values(stored?.spec.params ?? {}).some((one) => BREAK.test(one)) ? unfolded : String
+/** Parses the form's `name=value` lines. @param {Draft} draft */
+function parseParams({ params, stored }) {
+  const value = Object.values(stored?.spec.params ?? {}).some((item) => LINE_BREAK.test(item)) ? decodeMultiline : String
   return Object.fromEntries(params.split('\n').filter((line) => line.trim()).map((line) => {
     const at = line.indexOf('=')
     return at < 0 ? [line.trim(), ''] : [line.slice(0, at).trim(), value(line.slice(at + 1))]
   }))
 }
 
-/** What the form says; what is left open is left out. @param {Draft} draft */
-function said(draft) {
+/** Converts the form's fields to an API job. Empty fields are omitted. @param {Draft} draft */
+function formFields(draft) {
   const periodic = draft.when === 'cron' || draft.when === 'repeat'
   /** @type {Record<string, any>} */
   const job = { task_id: draft.task_id.trim(), node_group: draft.node_group.trim(), kind: draft.kind.trim() }
   if (draft.payload) job.payload = draft.payload
   if (draft.content_type) job.content_type = draft.content_type
-  if (draft.params.trim()) job.params = params(draft)
+  if (draft.params.trim()) job.params = parseParams(draft)
   if (draft.when === 'at' && draft.at) job.trigger_time = new Date(draft.at).toISOString()
   if (draft.when === 'delay') job.trigger_delay = draft.delay.trim()
   if (draft.when === 'cron') job.cron = { expression: draft.expression.trim(), time_zone: draft.time_zone.trim(), ...(draft.dst && { dst: draft.dst }) }
@@ -106,47 +106,50 @@ function said(draft) {
   return job
 }
 
-/** How bytes begin in base64 that have the mark of UTF-8, which is lost where they are read as text. */
-const MARKED = '77u/'
+/** The UTF-8 byte order mark in base64. Decoding a payload as text would drop it. */
+const BOM_BASE64 = '77u/'
 
-/** What the job has that a submit may say again. @param {Stored} stored */
-function kept({ spec, payload }) {
-  // No schedule is real time too, and would not stand beside another. The trace was that of the first submit.
+/** Returns the fields of a stored job that can be submitted again. @param {Stored} stored */
+function storedFields({ spec, payload }) {
+  // `real_time` is the default and would conflict with another schedule. The trace belongs to the original submission.
   const { real_time: _now, trace: _trace, on_conflict: _conflict, payload: _shown, payload_base64: bytes, ...job } = spec
-  const isText = payload !== undefined && !bytes?.startsWith(MARKED)
+  const isText = payload !== undefined && !bytes?.startsWith(BOM_BASE64)
   return { ...job, ...(isText ? { payload } : bytes && { payload_base64: bytes }) }
 }
 
-/** The names of the fields that differ. @param {any} one @param {any} other */
-const differing = (one, other) =>
-  [...new Set([...Object.keys(one), ...Object.keys(other)])].filter((name) => JSON.stringify(one[name]) !== JSON.stringify(other[name]))
+/** Returns the names of the fields that differ. @param {any} a @param {any} b */
+const differingFields = (a, b) =>
+  [...new Set([...Object.keys(a), ...Object.keys(b)])].filter((name) => JSON.stringify(a[name]) !== JSON.stringify(b[name]))
 
-/** What there is, with what the form changed from what it said first. @param {any} old @param {any} first @param {any} last */
-function merged(old, first, last) {
-  const all = { ...old }
-  for (const name of differing(first, last)) {
-    if ([old, first, last].every((of) => typeof of[name] === 'object')) all[name] = merged(old[name], first[name], last[name])
-    else if (name in last) all[name] = last[name]
+/**
+ * A three-way merge: applies the differences between `initial` and `edited` to `stored`.
+ * @param {any} stored @param {any} initial @param {any} edited
+ */
+function merge(stored, initial, edited) {
+  const all = { ...stored }
+  for (const name of differingFields(initial, edited)) {
+    if ([stored, initial, edited].every((side) => typeof side[name] === 'object')) all[name] = merge(stored[name], initial[name], edited[name])
+    else if (name in edited) all[name] = edited[name]
     else delete all[name]
   }
   return all
 }
 
-/** What the API takes. @param {Draft} draft */
+/** Returns the job to send to the API. @param {Draft} draft */
 export function jobOf(draft) {
   const { stored } = draft
-  if (!stored) return said(draft)
-  const first = formOf(stored)
-  const job = merged(kept(stored), said(first), said(draft))
-  // The bytes would win.
-  if (draft.payload !== first.payload) delete job.payload_base64
+  if (!stored) return formFields(draft)
+  const initial = draftOf(stored)
+  const job = merge(storedFields(stored), formFields(initial), formFields(draft))
+  // `payload_base64` would take precedence over the edited `payload`.
+  if (draft.payload !== initial.payload) delete job.payload_base64
   return job
 }
 
-/** What an edit changes: the job, and the names of its fields that differ. @param {Draft} before @param {Draft} after */
+/** Returns the changed fields of an edited job, and their names for the update mask. @param {Draft} before @param {Draft} after */
 export function changesOf(before, after) {
   const [old, job] = [jobOf(before), jobOf(after)]
-  const names = differing(old, job)
+  const names = differingFields(old, job)
   return {
     job: Object.fromEntries(names.filter((name) => name in job).map((name) => [name, job[name]])),
     names: [...new Set(names.map((name) => name.replace(/_base64$/, '')))],
@@ -154,68 +157,71 @@ export function changesOf(before, after) {
 }
 
 /**
- * @typedef {{key: string, name: string}} Once makes one job of a draft, however often and wherever it is submitted: the idempotency key,
- *   and the end of a task id that is made for it
- * @typedef {{typed: Partial<Draft>, once: Once}} Kept what differs from what the form began with
+ * @typedef {{key: string, name: string}} Identity the idempotency key and the suffix of a generated task ID. They ensure that a
+ *   draft creates one job, however often and at whichever JobTracker it is submitted.
+ * @typedef {{typed: Partial<Draft>, once: Identity}} SavedDraft `typed` holds the fields that differ from the form's initial values
  */
-/** @returns {Once} */
-export const fresh = () => ({ key: freshKey(), name: Date.now().toString(36) })
+/** @returns {Identity} */
+export const newIdentity = () => ({ key: newIdempotencyKey(), name: Date.now().toString(36) })
 
-/** @param {Draft} first @param {Draft} last @returns {Partial<Draft>} */
-export const typed = (first, last) =>
-  Object.fromEntries(Object.entries(last).filter(([name, value]) => name !== 'stored' && value !== first[/** @type {keyof Draft} */ (name)]))
+/** @param {Draft} initial @param {Draft} edited @returns {Partial<Draft>} */
+export const editedFields = (initial, edited) =>
+  Object.fromEntries(Object.entries(edited).filter(([name, value]) => name !== 'stored' && value !== initial[/** @type {keyof Draft} */ (name)]))
 
-const KEPT = 'raftsman.draft '
-const CARRIED = '#draft='
-/** All browsers take an address of this length. */
-const ADDRESS_MAX = 64_000
+const DRAFT_KEY_PREFIX = 'raftsman.draft '
+const DRAFT_FRAGMENT = '#draft='
+/** A URL length that all browsers accept. */
+const URL_LENGTH_MAX = 64_000
 
-/** Keeps the draft of a view, or nothing; whether there was room. @param {string} view @param {Kept} [kept] */
-export function keep(view, kept) {
-  sessionStorage.removeItem(KEPT + view)
+/** Saves a view's draft, or removes it if none is given. Returns false if the storage is full. @param {string} view @param {SavedDraft} [saved] */
+export function saveDraft(view, saved) {
+  sessionStorage.removeItem(DRAFT_KEY_PREFIX + view)
   try {
-    if (kept) sessionStorage.setItem(KEPT + view, JSON.stringify(kept))
+    if (saved) sessionStorage.setItem(DRAFT_KEY_PREFIX + view, JSON.stringify(saved))
     return true
   } catch {
     return false
   }
 }
 
-/** A draft from a text that anybody can have written; nothing if it is none. @param {() => string} text @returns {Kept | undefined} */
-function read(text) {
+/** Parses a draft from untrusted text. Returns undefined if it is invalid. @param {() => string} text @returns {SavedDraft | undefined} */
+function parseDraft(text) {
   try {
     const { typed, once } = JSON.parse(text())
-    const known = Object.entries(blank()).filter(([name, value]) => typeof typed[name] === typeof value)
+    const known = Object.entries(emptyDraft()).filter(([name, value]) => typeof typed[name] === typeof value)
     const isDraft = known.length > 0 || !Object.keys(typed).length
     if (isDraft && /^[0-9a-f]{32}$/.test(once.key) && /^[0-9a-z]{1,12}$/.test(once.name)) return { typed: Object.fromEntries(known.map(([name]) => [name, typed[name]])), once }
   } catch {
-    // It was cut short on its way, or never was one.
+    // The text is truncated or is not a draft.
   }
 }
 
-/** What is kept of a view. @param {string} view */
-export const recall = (view) => read(() => sessionStorage.getItem(KEPT + view) ?? '')
+/** Loads the saved draft of a view. @param {string} view */
+export const loadDraft = (view) => parseDraft(() => sessionStorage.getItem(DRAFT_KEY_PREFIX + view) ?? '')
 
-/** The end of an address that takes the draft along, which no server sees; empty without one. @param {string} view */
-function carried(view) {
-  const kept = sessionStorage.getItem(KEPT + view)
-  return kept ? CARRIED + encodeURIComponent(kept) : ''
+/**
+ * Returns the URL fragment that carries a view's draft, or an empty string. Browsers do not send fragments to servers.
+ * @param {string} view
+ */
+function draftFragment(view) {
+  const saved = sessionStorage.getItem(DRAFT_KEY_PREFIX + view)
+  return saved ? DRAFT_FRAGMENT + encodeURIComponent(saved) : ''
 }
 
-/** Whether a draft is too long to go along. @param {string} view */
-export const isStuck = (view) => carried(view).length > ADDRESS_MAX
+/** Whether a view's draft is too large for a URL. @param {string} view */
+export const isTooLargeForUrl = (view) => draftFragment(view).length > URL_LENGTH_MAX
 
-/** The other JobTrackers do not see what this address has stored, so links to them bring it. @param {Event} event */
-function sendAlong(event) {
+/** Adds the draft to a link to another JobTracker, because sessionStorage is not shared between origins. @param {Event} event */
+function attachDraft(event) {
   const link = event.target instanceof Element && event.target.closest('a[href]')
-  if (!(link instanceof HTMLAnchorElement) || link.origin === location.origin || link.pathname + link.search !== here.peek()) return
-  const isOurs = jobtrackers.peek().some((one) => new URL(`${location.protocol}//${one.client_address}`).host === link.host)
-  if (isOurs) link.hash = isStuck(here.peek()) ? '' : carried(here.peek())
+  if (!(link instanceof HTMLAnchorElement) || link.origin === location.origin || link.pathname + link.search !== currentUrl.peek()) return
+  const isJobTracker = jobtrackers.peek().some((node) => new URL(`${location.protocol}//${node.client_address}`).host === link.host)
+  if (isJobTracker) link.hash = isTooLargeForUrl(currentUrl.peek()) ? '' : draftFragment(currentUrl.peek())
 }
-for (const way of ['click', 'auxclick', 'contextmenu']) document.addEventListener(way, sendAlong, true)
+for (const type of ['click', 'auxclick', 'contextmenu']) document.addEventListener(type, attachDraft, true)
 
-if (location.hash.startsWith(CARRIED)) {
-  const brought = read(() => decodeURIComponent(location.hash.slice(CARRIED.length)))
-  if (brought) keep(here.peek(), brought)
+if (location.hash.startsWith(DRAFT_FRAGMENT)) {
+  const received = parseDraft(() => decodeURIComponent(location.hash.slice(DRAFT_FRAGMENT.length)))
+  if (received) saveDraft(currentUrl.peek(), received)
   history.replaceState(history.state, '', location.pathname + location.search)
 }

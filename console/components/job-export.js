@@ -1,8 +1,8 @@
 // Exports a job list as JSON Lines. Rows are copied as text, because JavaScript would round the numbers in payloads and results.
 import { ApiError, jobPath, readText } from '../app/api.js'
-import { exact, number } from '../app/format.js'
+import { number, rawField } from '../app/format.js'
 import { t } from '../app/i18n.js'
-import { say } from './notifications.js'
+import { notify } from './notifications.js'
 
 /** The same limit as for a selection. */
 const ROWS_MAX = 100_000
@@ -21,7 +21,7 @@ export async function download(filter, progress) {
   // Listing one row more than the limit shows that the export is incomplete.
   do {
     const text = await readText('/v1/jobs', { ...filter, page_size: PAGE_SIZE, page_token: token })
-    const rows = objects(exact(text, ['jobs']) ?? '')
+    const rows = objects(rawField(text, ['jobs']) ?? '')
     const lines = await withPayloads(rows.slice(0, ROWS_MAX - listed), (done) => progress(listed + done))
     parts.push(new Blob(lines.map((line) => `${line}\n`)))
     listed += rows.length
@@ -29,8 +29,8 @@ export async function download(filter, progress) {
     token = JSON.parse(text).next_page_token
   } while (token && listed <= ROWS_MAX)
   const removed = Math.min(listed, ROWS_MAX) - exported
-  if (removed) say('odd', t('export.removed', { count: number(removed) }))
-  if (listed > ROWS_MAX) say('odd', t('export.most', { count: number(exported) }))
+  if (removed) notify('warn', t('export.removed', { count: number(removed) }))
+  if (listed > ROWS_MAX) notify('warn', t('export.truncated', { count: number(exported) }))
   const link = document.createElement('a')
   link.href = URL.createObjectURL(new Blob(parts, { type: 'application/jsonl' }))
   link.download = 'jobs.jsonl'
@@ -58,7 +58,7 @@ async function withPayloads(rows, progress) {
   const specs = new Map()
   /** @param {string} row */
   const complete = async (row) => {
-    const partial = exact(row, ['spec'])
+    const partial = rawField(row, ['spec'])
     if (!partial) return row
     const { job_id } = JSON.parse(row)
     if (!specs.has(job_id)) specs.set(job_id, specOf(job_id))
@@ -76,7 +76,7 @@ async function withPayloads(rows, progress) {
 /** @param {string} jobId */
 async function specOf(jobId) {
   try {
-    return exact(await readText(jobPath(jobId)), ['job', 'spec'])
+    return rawField(await readText(jobPath(jobId)), ['job', 'spec'])
   } catch (error) {
     if (error instanceof ApiError && error.reason === 'JOB_NOT_FOUND') return undefined
     throw error

@@ -1,104 +1,110 @@
-// Lines of the job log, as they come.
+// Renders job log lines, and tails the log live.
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useStream } from '../app/live.js'
-import { clock, dateTime } from '../app/format.js'
-import { said, t, term } from '../app/i18n.js'
-import { explained } from './notifications.js'
+import { dateTime, timeOfDay } from '../app/format.js'
+import { enumLabel, serverText, t } from '../app/i18n.js'
+import { errorDetails } from './notifications.js'
 
-const KEPT = 1000
-const NOTHING = { loaded: /** @type {any[] | null} */ (null), heard: /** @type {any[]} */ ([]) }
+const LINES_MAX = 1000
+const NO_LINES = { loaded: /** @type {any[] | null} */ (null), streamed: /** @type {any[]} */ ([]) }
 
-/** What a line says, and of what. @param {any} line */
-const wordsOf = (line) => `${line.time} ${line.type} ${line.run_id ?? line.job_id} ${line.execution ?? ''} ${line.line_number} ${line.text ?? ''}`
+/** Returns a string that identifies a line by its content and origin. @param {any} line */
+const contentKey = (line) => `${line.time} ${line.type} ${line.run_id ?? line.job_id} ${line.execution ?? ''} ${line.line_number} ${line.text ?? ''}`
 
-/** Each line by a key, which counts equal lines: code may write the same twice in a millisecond. @param {any[]} lines @returns {Map<string, any>} */
-function keyed(lines) {
+/**
+ * Maps unique keys to lines. A key includes an occurrence count, because a job can log the same text twice in one millisecond.
+ * @param {any[]} lines @returns {Map<string, any>}
+ */
+function byKey(lines) {
   const counts = new Map()
   return new Map(lines.map((line) => {
-    const words = wordsOf(line)
-    counts.set(words, (counts.get(words) ?? 0) + 1)
-    return [`${counts.get(words)} ${words}`, line]
+    const content = contentKey(line)
+    counts.set(content, (counts.get(content) ?? 0) + 1)
+    return [`${counts.get(content)} ${content}`, line]
   }))
 }
 
 /**
- * Two stretches of one log as one, where equal lines are as many as in the stretch that has more of them. Each is in its order, and
- * the later one is not over before the other.
+ * Merges two overlapping parts of a log. A repeated line appears as often as in the part that has more copies. Both parts must be in order,
+ * and `later` must not end before `earlier`.
  * @param {any[]} earlier @param {any[]} later
  */
-function joined(earlier, later) {
-  const more = keyed(later)
-  const rest = more.entries()
+function mergeLines(earlier, later) {
+  const laterByKey = byKey(later)
+  const rest = laterByKey.entries()
   const all = new Map()
-  for (const [key, line] of keyed(earlier)) {
-    // What stands before it in either stretch comes before it.
-    while (more.has(key) && !all.has(key)) all.set(.../** @type {[string, any]} */ (rest.next().value))
+  for (const [key, line] of byKey(earlier)) {
+    // Lines that precede this one in either part are added first.
+    while (laterByKey.has(key) && !all.has(key)) all.set(.../** @type {[string, any]} */ (rest.next().value))
     all.set(key, line)
   }
   for (const [key, line] of rest) all.set(key, line)
-  // Lines of one instant stay as they are.
-  return [...all.values()].sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).slice(-KEPT)
+  // The sort is stable, so lines with the same timestamp keep their order.
+  return [...all.values()].sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).slice(-LINES_MAX)
 }
 
-/** The last lines that a filter gives, and each new one. @param {{filter: Record<string, any>, stream: string, named?: boolean}} props `stream` is where they come */
-export function Follow({ filter, stream, named = false }) {
-  // What the stream brought is kept by itself since it began: only all of that tells which of equal lines are new.
-  const [known, set] = useState(NOTHING)
-  const [trouble, fail] = useState('')
+/**
+ * Shows the latest lines that match a filter, and appends new ones.
+ * @param {{filter: Record<string, any>, stream: string, showTask?: boolean}} props `stream` is the URL of the event stream
+ */
+export function LogTail({ filter, stream, showTask = false }) {
+  // Streamed lines are stored apart from loaded ones. Only the full streamed sequence shows which of several equal lines are new.
+  const [known, setKnown] = useState(NO_LINES)
+  const [failure, setFailure] = useState('')
   const box = useRef(/** @type {HTMLElement | null} */ (null))
   const atEnd = useRef(true)
-  const wanted = JSON.stringify(filter)
-  const latest = useRef(wanted)
-  latest.current = wanted
+  const filterKey = JSON.stringify(filter)
+  const latest = useRef(filterKey)
+  latest.current = filterKey
   const load = async () => {
     try {
       const { entries } = await read('/v1/logs', { ...filter, newest_first: true, page_size: 200 })
-      // Whoever chose another filter meanwhile does not want these.
-      if (latest.current !== wanted) return
+      // Discard the response if the filter has changed in the meantime.
+      if (latest.current !== filterKey) return
       entries.reverse()
-      set((old) => ({ ...old, loaded: joined(old.loaded ?? [], entries) }))
-      fail('')
+      setKnown((old) => ({ ...old, loaded: mergeLines(old.loaded ?? [], entries) }))
+      setFailure('')
     } catch (error) {
-      fail(explained(error))
+      setFailure(errorDetails(error))
     }
   }
   useEffect(() => {
-    set(NOTHING)
+    setKnown(NO_LINES)
     atEnd.current = true
     load()
-  }, [wanted])
+  }, [filterKey])
   useStream(stream, (message) => {
-    if (!message.gap && !message.missed && message.entries?.length) return set((old) => ({ ...old, heard: [...old.heard, ...message.entries].slice(-KEPT) }))
-    // After a pause or a gap the search knows what was missed.
-    set((old) => (old.heard.length ? { loaded: joined(old.loaded ?? [], old.heard), heard: [] } : old))
+    if (!message.gap && !message.missed && message.entries?.length) return setKnown((old) => ({ ...old, streamed: [...old.streamed, ...message.entries].slice(-LINES_MAX) }))
+    // After a pause or a gap in the stream, a search fetches the missed lines.
+    setKnown((old) => (old.streamed.length ? { loaded: mergeLines(old.loaded ?? [], old.streamed), streamed: [] } : old))
     load()
   })
-  const lines = useMemo(() => (known.loaded || known.heard.length ? joined(known.loaded ?? [], known.heard) : null), [known])
+  const lines = useMemo(() => (known.loaded || known.streamed.length ? mergeLines(known.loaded ?? [], known.streamed) : null), [known])
   useEffect(() => {
     const element = box.current
     if (element && atEnd.current) element.scrollTop = element.scrollHeight
   }, [lines])
   return html`<div class="log" ref=${box} role="log" aria-label=${t('menu.logs')} tabindex="0" onScroll=${(/** @type {any} */ e) => (atEnd.current = e.target.scrollHeight - e.target.scrollTop - e.target.clientHeight < 40)}>
-    ${trouble && html`<p class="trouble">${trouble}</p>`}
+    ${failure && html`<p class="error-text">${failure}</p>`}
     ${lines && !lines.length && html`<p class="none">${t('log.none')}</p>`}
-    ${lines && [...keyed(lines)].map(([key, line]) => html`<${Line} key=${key} line=${line} named=${named} />`)}
+    ${lines && [...byKey(lines)].map(([key, line]) => html`<${LogLine} key=${key} line=${line} showTask=${showTask} />`)}
   </div>`
 }
 
-/** What code wrote stays as it is. @param {any} line */
+/** Returns a line's text. Server messages are translated; job output is unchanged. @param {any} line */
 function textOf({ type, text = '', tasktracker }) {
   if (!text) return tasktracker ? `→ ${tasktracker}` : ''
   if (type === 'BIZ') return text
   const [head, ...rest] = text.split(': ')
-  return [said(`line.${head}`, head), ...rest].join(': ')
+  return [serverText(`line.${head}`, head), ...rest].join(': ')
 }
 
-/** @param {{line: any, named?: boolean}} props */
-export const Line = ({ line, named }) => html`<div class="entry ${(line.level ?? 'INFO').toLowerCase()} ${line.type === 'BIZ' ? 'biz' : ''}">
-  <time datetime=${line.time} title=${`${dateTime(line.time)}\n${line.time}`}>${clock(line.time)}</time>
-  <span class="type">${line.type === 'BIZ' ? line.level : term('log', line.type)}</span>
-  <a class="of" href=${`/jobs/${line.job_id}${line.run_id ? `?open=${encodeURIComponent(line.run_id)}` : ''}`}>${named ? line.task_id || line.job_id : line.run_id?.split('/')[1] ?? '·'}</a>
+/** @param {{line: any, showTask?: boolean}} props */
+export const LogLine = ({ line, showTask }) => html`<div class="entry ${(line.level ?? 'INFO').toLowerCase()} ${line.type === 'BIZ' ? 'biz' : ''}">
+  <time datetime=${line.time} title=${`${dateTime(line.time)}\n${line.time}`}>${timeOfDay(line.time)}</time>
+  <span class="type">${line.type === 'BIZ' ? line.level : enumLabel('log', line.type)}</span>
+  <a class="source" href=${`/jobs/${line.job_id}${line.run_id ? `?open=${encodeURIComponent(line.run_id)}` : ''}`}>${showTask ? line.task_id || line.job_id : line.run_id?.split('/')[1] ?? '·'}</a>
   <span class="text">${textOf(line)}</span>
 </div>`

@@ -1,130 +1,130 @@
-// What became of a click: each act says its answer or its refusal, and asks before it does harm.
+// Toasts that report the result of an action, and the confirmation dialog.
 import { signal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { html } from '../app/html.js'
-import { acts } from '../app/live.js'
-import { refusal, t } from '../app/i18n.js'
+import { writeCount } from '../app/live.js'
+import { errorText, t, violationText } from '../app/i18n.js'
 import { Icon } from './common.js'
 
-/** @typedef {{id: number, tone: 'good' | 'bad' | 'odd' | 'busy', text: any}} Note */
+/** @typedef {{id: number, tone: 'good' | 'bad' | 'warn' | 'busy', text: any}} Toast */
 
-/** @type {import('@preact/signals').Signal<Note[]>} */
-const notes = signal([])
-let last = 0
-const READ_MS = { good: 5000, odd: 9000, bad: 0, busy: 0 }
+/** @type {import('@preact/signals').Signal<Toast[]>} */
+const toasts = signal([])
+let lastId = 0
+const VISIBLE_MS = { good: 5000, warn: 9000, bad: 0, busy: 0 }
 
-/** @param {Note['tone']} tone @param {any} text @param {number} [id] the note whose place it takes */
-export function say(tone, text, id = ++last) {
-  notes.value = [...notes.value.filter((note) => note.id !== id), { id, tone, text }].slice(-5)
-  if (READ_MS[tone]) setTimeout(() => forget(id, text), READ_MS[tone])
+/** @param {Toast['tone']} tone @param {any} text @param {number} [id] the toast to replace */
+export function notify(tone, text, id = ++lastId) {
+  toasts.value = [...toasts.value.filter((toast) => toast.id !== id), { id, tone, text }].slice(-5)
+  if (VISIBLE_MS[tone]) setTimeout(() => dismiss(id, text), VISIBLE_MS[tone])
   return id
 }
 
 /** @param {number} id @param {any} [text] */
-const forget = (id, text) => {
-  notes.value = notes.value.filter((note) => note.id !== id || (text !== undefined && note.text !== text))
+const dismiss = (id, text) => {
+  toasts.value = toasts.value.filter((toast) => toast.id !== id || (text !== undefined && toast.text !== text))
 }
 
-/** A refusal with the fields that are wrong. @param {any} error */
-export const explained = (error) =>
-  [error.reason === 'UNREACHABLE' ? t('unanswered') : refusal(error), ...(error.violations ?? []).map((/** @type {any} */ wrong) => `${wrong.field}: ${wrong.description}`)].join('\n')
+/** Returns an error's text, followed by one line for each invalid field. @param {any} error */
+export const errorDetails = (error) =>
+  [error.reason === 'UNREACHABLE' ? t('no.response') : errorText(error), ...(error.violations ?? []).map((/** @type {any} */ violation) => `${violation.field}: ${violationText(violation)}`)].join('\n')
 
 /**
- * Does something and tells how it went; `false` when it was refused.
+ * Runs a request and reports its result in a toast. Returns `false` if the request failed.
  * @template T
- * @param {string} what for people: `Pause trade` @param {() => Promise<T>} act
- * @param {(answer: T) => {tone: Note['tone'], text: any}} told
+ * @param {string} label such as `Pause trade` @param {() => Promise<T>} request
+ * @param {(response: T) => {tone: Toast['tone'], text: any}} describe
  * @returns {Promise<T | false>}
  */
-export async function perform(what, act, told) {
-  const id = ++last
-  // What is quick needs no word in between.
-  const slow = setTimeout(() => say('busy', `${what}…`, id), 300)
+export async function perform(label, request, describe) {
+  const id = ++lastId
+  // Only a slow request shows a progress toast.
+  const slow = setTimeout(() => notify('busy', `${label}…`, id), 300)
   try {
-    const answer = await act()
+    const response = await request()
     clearTimeout(slow)
-    const { tone, text } = told(answer)
-    say(tone, text, id)
-    return answer
+    const { tone, text } = describe(response)
+    notify(tone, text, id)
+    return response
   } catch (error) {
     clearTimeout(slow)
-    say('bad', `${what}: ${explained(error)}`, id)
+    notify('bad', `${label}: ${errorDetails(error)}`, id)
     return false
   } finally {
-    acts.value += 1
+    writeCount.value += 1
   }
 }
 
-export const Notes = () => html`<div class="notes" role="status" aria-live="polite">${notes.value.map(
-  (note) => html`<div key=${note.id} class="says ${note.tone}"><p>${note.text}</p>
-    ${note.tone !== 'busy' && html`<button type="button" class="quiet" aria-label=${t('close')} onClick=${() => forget(note.id)}><${Icon} name="close" /></button>`}</div>`,
+export const Toasts = () => html`<div class="toasts" role="status" aria-live="polite">${toasts.value.map(
+  (toast) => html`<div key=${toast.id} class="toast ${toast.tone}"><p>${toast.text}</p>
+    ${toast.tone !== 'busy' && html`<button type="button" class="ghost" aria-label=${t('close')} onClick=${() => dismiss(toast.id)}><${Icon} name="close" /></button>`}</div>`,
 )}</div>`
 
 /** @typedef {{name: string, label: string, value?: string, type?: string, hint?: string, required?: boolean, pattern?: string, options?: [string, string][]}} Field */
-/** @typedef {{title: string, text?: any, body?: any, fields?: Field[], action: string, harm?: boolean}} Question */
+/** @typedef {{title: string, text?: any, body?: any, fields?: Field[], action: string, cancelLabel?: string, destructive?: boolean}} Dialog */
 
-/** @type {import('@preact/signals').Signal<(Question & {answer: (values: Record<string, string> | null) => void}) | null>} */
-const question = signal(null)
+/** @type {import('@preact/signals').Signal<(Dialog & {resolve: (values: Record<string, string> | null) => void}) | null>} */
+const openDialog = signal(null)
 
-/** Asks first. @param {Question} asked @returns {Promise<Record<string, string> | null>} what was typed, or nothing */
-export const confirm = (asked) =>
-  new Promise((resume) => {
-    question.value = {
-      ...asked,
-      answer: (values) => {
-        question.value = null
-        resume(values)
+/** Opens a confirmation dialog. @param {Dialog} options @returns {Promise<Record<string, string> | null>} the field values, or null if the user cancelled */
+export const confirm = (options) =>
+  new Promise((resolve) => {
+    openDialog.value = {
+      ...options,
+      resolve: (values) => {
+        openDialog.value = null
+        resolve(values)
       },
     }
   })
 
-const WHO = 'raftsman.who'
-/** Who acts, as he signed last. */
-export const who = () => localStorage.getItem(WHO) ?? ''
+const NAME_KEY = 'raftsman.who'
+/** The name that the user entered last. */
+export const savedName = () => localStorage.getItem(NAME_KEY) ?? ''
 /** @returns {Field} */
-export const byField = () => ({ name: 'by', label: t('by'), value: who(), hint: t('by.hint') })
+export const nameField = () => ({ name: 'by', label: t('your.name'), value: savedName(), hint: t('your.name.hint') })
 /** @returns {Field} */
 export const reasonField = () => ({ name: 'reason', label: t('reason'), hint: t('reason.hint') })
 
-export function Questions() {
+export function ConfirmDialog() {
   const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null))
-  const given = useRef(/** @type {Record<string, string> | null} */ (null))
-  const asked = question.value
+  const submitted = useRef(/** @type {Record<string, string> | null} */ (null))
+  const options = openDialog.value
   useEffect(() => {
-    if (asked) dialog.current?.showModal()
-  }, [asked])
-  if (!asked) return null
+    if (options) dialog.current?.showModal()
+  }, [options])
+  if (!options) return null
   /** @param {SubmitEvent} event */
   const submit = (event) => {
     event.preventDefault()
     const values = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.target))))
-    if (values.by) localStorage.setItem(WHO, values.by)
-    given.current = values
+    if (values.by) localStorage.setItem(NAME_KEY, values.by)
+    submitted.current = values
     dialog.current?.close()
   }
-  // The browser gives the focus back to whoever asked.
+  // The browser returns the focus to the element that opened the dialog.
   const close = () => {
-    const values = given.current
-    given.current = null
-    asked.answer(values)
+    const values = submitted.current
+    submitted.current = null
+    options.resolve(values)
   }
-  return html`<dialog ref=${dialog} onClose=${close} aria-labelledby="question">
+  return html`<dialog ref=${dialog} onClose=${close} aria-labelledby="dialog-title">
     <form onSubmit=${submit}>
-      <h2 id="question">${asked.title}</h2>
-      ${asked.text && html`<p>${asked.text}</p>`}
-      ${asked.body}
-      ${asked.fields?.map(
-        ({ name, label, value = '', type = 'text', hint, required, pattern, options }) => html`<div class="field"><label><span>${label}</span>
+      <h2 id="dialog-title">${options.title}</h2>
+      ${options.text && html`<p>${options.text}</p>`}
+      ${options.body}
+      ${options.fields?.map(
+        ({ name, label, value = '', type = 'text', hint, required, pattern, options: choices }) => html`<div class="field"><label><span>${label}</span>
           ${
-            options
-              ? html`<select name=${name} defaultValue=${value}>${options.map(([one, text]) => html`<option value=${one} selected=${one === value}>${text}</option>`)}</select>`
+            choices
+              ? html`<select name=${name} defaultValue=${value}>${choices.map(([item, text]) => html`<option value=${item} selected=${item === value}>${text}</option>`)}</select>`
               : html`<input name=${name} type=${type} defaultValue=${value} required=${required} pattern=${pattern} autocomplete="off" maxlength="256" />`
           }
           </label>${hint && html`<small>${hint}</small>`}</div>`,
       )}
-      <div class="answers">
-        <button type="button" onClick=${() => dialog.current?.close()}>${t('leave')}</button>
-        <button type="submit" class=${asked.harm ? 'harm' : 'main'}>${asked.action}</button>
+      <div class="dialog-actions">
+        <button type="button" onClick=${() => dialog.current?.close()}>${options.cancelLabel ?? t('cancel')}</button>
+        <button type="submit" class=${options.destructive ? 'danger' : 'primary'}>${options.action}</button>
       </div>
     </form>
   </dialog>`

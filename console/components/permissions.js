@@ -1,35 +1,36 @@
-// Buttons for what not everybody may do.
+// Permission checks, and a button that requires a permission.
 import { caller } from '../app/api.js'
 import { html } from '../app/html.js'
-import { isNarrow } from '../app/route.js'
+import { isRestricted } from '../app/route.js'
 import { t } from '../app/i18n.js'
-import { say } from './notifications.js'
+import { notify } from './notifications.js'
 
-/** @typedef {'SUBMIT' | 'OPERATE' | 'ADMINISTER'} Right */
+/** @typedef {'SUBMIT' | 'OPERATE' | 'ADMINISTER'} Permission */
 
-/** Why the caller may not do what needs this right; empty if he may. @param {Right} right */
-export function lacks(right) {
-  const { asked, name = '', role = '', rights = [] } = caller.value ?? {}
-  return !asked || rights.includes(right) ? '' : t('may.not', { name, role: role.toLowerCase(), who: t(`who.${right}`) })
+/** Returns why the user lacks a permission, or an empty string if the user has it. @param {Permission} permission */
+export function missingPermission(permission) {
+  const { asked: authEnabled, name = '', role = '', rights = [] } = caller.value ?? {}
+  return !authEnabled || rights.includes(permission) ? '' : t('denied.role', { name, role: role.toLowerCase(), required: t(`requires.${permission}`) })
 }
 
-/** Why a token for some node groups does not do for what is about all of them; empty if the reader's is for all. */
-export function lacksAll() {
+/** Returns why the user's restricted token cannot access cluster-wide data, or an empty string if it is unrestricted. */
+export function missingClusterAccess() {
   const { name = '', node_groups = [], kinds = [] } = caller.value ?? {}
-  return isNarrow() ? t('may.not.all', { name, of: [...node_groups, ...kinds].join(', ') }) : ''
+  return isRestricted() ? t('denied.cluster', { name, scope: [...node_groups, ...kinds].join(', ') }) : ''
 }
 
 /**
- * Who may not press it sees it too, and hears why: by the keyboard, a pointer or a tap.
- * @param {{needs: Right, type?: 'button' | 'submit', onClick?: () => unknown, children?: any, [more: string]: any}} props
+ * A button that requires a permission. Without it, the button stays visible and focusable, and explains why it is disabled on hover, tap or
+ * key press.
+ * @param {{needs: Permission, type?: 'button' | 'submit', onClick?: () => unknown, children?: any, [attribute: string]: any}} props
  */
-export function Button({ needs, type = 'button', onClick, children, ...more }) {
-  const why = lacks(needs)
-  const refuse = (/** @type {Event} */ event) => {
+export function Button({ needs, type = 'button', onClick, children, ...rest }) {
+  const reason = missingPermission(needs)
+  const explain = (/** @type {Event} */ event) => {
     event.preventDefault()
-    say('odd', why)
+    notify('warn', reason)
   }
   // The second click of a double click must not repeat the action.
   const press = (/** @type {MouseEvent} */ event) => (event.detail > 1 ? event.preventDefault() : onClick?.())
-  return html`<button ...${more} type=${type} title=${why || more.title} aria-disabled=${why ? 'true' : undefined} aria-description=${why || undefined} onClick=${why ? refuse : press}>${children}</button>`
+  return html`<button ...${rest} type=${type} title=${reason || rest.title} aria-disabled=${reason ? 'true' : undefined} aria-description=${reason || undefined} onClick=${reason ? explain : press}>${children}</button>`
 }

@@ -1,108 +1,111 @@
-// Who may do what: the tokens that people and programs show. One is made here, shown once, and revoked.
+// The Access page: lists, creates and revokes API tokens. A token's secret is shown only once.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { act, caller, get, segment } from '../app/api.js'
+import { caller, encodeSegment, get, write } from '../app/api.js'
 import { html } from '../app/html.js'
-import { now, useLive } from '../app/live.js'
-import { asked, ask, changed } from '../app/route.js'
-import { t, term } from '../app/i18n.js'
-import { Card, Code, Empty, Filter, Heading, Table, Time, Trouble } from '../components/common.js'
+import { now, usePolling } from '../app/live.js'
+import { queryParam, setQuery, urlWith } from '../app/route.js'
+import { enumLabel, t } from '../app/i18n.js'
+import { Card, Code, EmptyState, Filter, Heading, LoadError, Table, Time } from '../components/common.js'
 import { Button } from '../components/permissions.js'
 import { confirm, perform } from '../components/notifications.js'
 
-/** By how much they may; the last is what one gets who does not choose. */
+/** Ordered from most to least privileged. The last role is the default. */
 const ROLES = ['ADMIN', 'OPERATOR', 'SUBMITTER', 'TASKTRACKER', 'VIEWER']
 
 const hasExpired = (/** @type {any} */ token) => Boolean(token.expire_time) && Date.parse(token.expire_time) <= now.value
 
-/** Those that may be the reader's own. He is told his name and not his id, and names may be given twice. @param {any[]} tokens */
-function ownOf(tokens) {
-  const { asked, name, role } = caller.value ?? {}
-  return tokens.filter((token) => asked && token.name === name && token.role === role && !token.node_groups?.length && !token.kinds?.length && !hasExpired(token))
+/**
+ * Returns the tokens that could be the user's own. The API reports the user's token name but not its ID, and names are not unique.
+ * @param {any[]} tokens
+ */
+function possiblyOwnTokens(tokens) {
+  const { asked: authEnabled, name, role } = caller.value ?? {}
+  return tokens.filter((token) => authEnabled && token.name === name && token.role === role && !token.node_groups?.length && !token.kinds?.length && !hasExpired(token))
 }
 
 /** @param {any} token @param {any[]} own */
 async function revoke({ token_id, name }, own) {
-  const isOwn = own.some((one) => one.token_id === token_id)
-  const warning = isOwn && html` <strong>${own.length > 1 ? t('revoke.twin', { count: own.length }) : t('revoke.own')}</strong>`
-  const answer = await confirm({ title: t('revoke.title', { name }), text: html`${t('revoke.text', { id: token_id })}${warning}`, action: t('revoke'), harm: true })
-  if (answer) perform(`${t('revoke')} ${name}`, () => act(`/v1/access/tokens/${segment(token_id)}`, undefined, 'DELETE'), (told) => ({ tone: told.revoked ? 'good' : 'odd', text: t(told.revoked ? 'revoked' : 'revoked.before', { name }) }))
+  const isOwn = own.some((item) => item.token_id === token_id)
+  const warning = isOwn && html` <strong>${own.length > 1 ? t('revoke.maybe.own', { count: own.length }) : t('revoke.own')}</strong>`
+  const confirmed = await confirm({ title: t('revoke.title', { name }), text: html`${t('revoke.text', { id: token_id })}${warning}`, action: t('revoke'), destructive: true })
+  if (confirmed) perform(`${t('revoke')} ${name}`, () => write(`/v1/access/tokens/${encodeSegment(token_id)}`, undefined, 'DELETE'), (result) => ({ tone: result.revoked ? 'good' : 'warn', text: t(result.revoked ? 'revoked' : 'revoked.already', { name }) }))
 }
 
 export default function Access() {
-  const [made, show] = useState(/** @type {{name: string, secret: string} | null} */ (null))
-  // While nobody leads nobody can tell which tokens hold.
-  const { data, error } = useLive(async (signal) => (await get('/v1/access/tokens', {}, signal)).tokens, [], 5000)
-  const part = asked('name').toLowerCase()
-  const matching = data?.filter((/** @type {any} */ token) => token.name.toLowerCase().includes(part)) ?? []
-  // The newest is what one looks for after making it.
+  const [created, setCreated] = useState(/** @type {{name: string, secret: string} | null} */ (null))
+  // This has no stale fallback, because only a leader knows which tokens are valid.
+  const { data, error } = usePolling(async (signal) => (await get('/v1/access/tokens', {}, signal)).tokens, [], 5000)
+  const search = queryParam('name').toLowerCase()
+  const matching = data?.filter((/** @type {any} */ token) => token.name.toLowerCase().includes(search)) ?? []
+  // Newest first, so that a token appears at the top after it is created.
   const tokens = matching.toSorted((/** @type {any} */ a, /** @type {any} */ b) => Date.parse(b.create_time) - Date.parse(a.create_time))
-  const only = (/** @type {string[]} */ names = []) => (names.length ? names.join(', ') : html`<span class="faint">${t('all')}</span>`)
+  const scopeCell = (/** @type {string[]} */ names = []) => (names.length ? names.join(', ') : html`<span class="muted">${t('all')}</span>`)
   const columns = [
-    { label: t('name'), class: 'main-cell', by: (/** @type {any} */ token) => token.name, cell: (/** @type {any} */ token) => html`<b>${token.name}</b> <span class="faint id">${token.token_id}</span>` },
-    { label: t('role'), by: (/** @type {any} */ token) => ROLES.indexOf(token.role), cell: (/** @type {any} */ token) => html`<span title=${term('role', token.role)}>${token.role.toLowerCase()}</span>` },
-    { label: t('menu.groups'), cell: (/** @type {any} */ token) => only(token.node_groups) },
-    { label: t('kinds'), cell: (/** @type {any} */ token) => only(token.kinds) },
-    { label: t('made'), class: 'time', by: (/** @type {any} */ token) => token.create_time, cell: (/** @type {any} */ token) => html`<${Time} at=${token.create_time} /> <span class="faint">${token.created_by || t('audit.anybody')}</span>` },
-    { label: t('last.use'), class: 'time', by: (/** @type {any} */ token) => token.last_use_time ?? '', cell: (/** @type {any} */ token) => html`<${Time} at=${token.last_use_time} />` },
+    { label: t('name'), class: 'main-cell', by: (/** @type {any} */ token) => token.name, cell: (/** @type {any} */ token) => html`<b>${token.name}</b> <span class="muted id">${token.token_id}</span>` },
+    { label: t('role'), by: (/** @type {any} */ token) => ROLES.indexOf(token.role), cell: (/** @type {any} */ token) => html`<span title=${enumLabel('role', token.role)}>${token.role.toLowerCase()}</span>` },
+    { label: t('menu.groups'), cell: (/** @type {any} */ token) => scopeCell(token.node_groups) },
+    { label: t('kinds'), cell: (/** @type {any} */ token) => scopeCell(token.kinds) },
+    { label: t('token.created.at'), class: 'time', by: (/** @type {any} */ token) => token.create_time, cell: (/** @type {any} */ token) => html`<${Time} at=${token.create_time} /> <span class="muted">${token.created_by || t('audit.anybody')}</span>` },
+    { label: t('last.used'), class: 'time', by: (/** @type {any} */ token) => token.last_use_time ?? '', cell: (/** @type {any} */ token) => html`<${Time} at=${token.last_use_time} />` },
     { label: t('expires'), class: 'time', by: (/** @type {any} */ token) => token.expire_time ?? '9', cell: (/** @type {any} */ token) => html`${hasExpired(token) && html`<span class="state offline">${t('expired')}</span> `}<${Time} at=${token.expire_time} />` },
-    { label: '', class: 'end', cell: (/** @type {any} */ token) => html`<${Button} needs="ADMINISTER" class="harmful" aria-label=${`${t('revoke')} ${token.name}`} onClick=${() => revoke(token, ownOf(data))}>${t('revoke')}<//>` },
+    { label: '', class: 'end', cell: (/** @type {any} */ token) => html`<${Button} needs="ADMINISTER" class="danger-text" aria-label=${`${t('revoke')} ${token.name}`} onClick=${() => revoke(token, possiblyOwnTokens(data))}>${t('revoke')}<//>` },
   ]
-  return html`<${Heading} title=${t('menu.access')} about=${t('access.about')}><a class="button main" href=${changed({ new: 1 })}>${t('token.new')}</a><//>
-    ${!caller.value?.asked && html`<p class="banner odd"><b>${t('access.open')}</b> ${t('access.how')}</p>`}
-    ${made && html`<${Secret} key=${made.secret} ...${made} />`}
-    ${asked('new') && html`<${New} onMade=${show} />`}
-    <${Trouble} error=${error} stale=${Boolean(data)} />
+  return html`<${Heading} title=${t('menu.access')} about=${t('access.about')}><a class="button primary" href=${urlWith({ new: 1 })}>${t('token.new')}</a><//>
+    ${!caller.value?.asked && html`<p class="banner warn"><b>${t('auth.disabled')}</b> ${t('auth.disabled.hint')}</p>`}
+    ${created && html`<${TokenSecret} key=${created.secret} ...${created} />`}
+    ${queryParam('new') && html`<${TokenForm} onCreated=${setCreated} />`}
+    <${LoadError} error=${error} stale=${Boolean(data)} />
     ${data?.length > 0 && html`<form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}><${Filter} name="name" label=${t('name')} /></form>`}
-    ${data && html`<${Card}>${tokens.length ? html`<${Table} label=${t('menu.access')} columns=${columns} rows=${tokens} keyOf=${(/** @type {any} */ token) => token.token_id} />` : html`<${Empty} title=${t(data.length ? 'jobs.no.match' : 'tokens.none')} />`}<//>`}`
+    ${data && html`<${Card}>${tokens.length ? html`<${Table} label=${t('menu.access')} columns=${columns} rows=${tokens} keyOf=${(/** @type {any} */ token) => token.token_id} />` : html`<${EmptyState} title=${t(data.length ? 'no.results' : 'tokens.none')} />`}<//>`}`
 }
 
-/** What nobody can show again. @param {{name: string, secret: string}} props */
-function Secret({ name, secret }) {
-  const place = useRef(/** @type {HTMLElement | null} */ (null))
-  useEffect(() => place.current?.querySelector('button')?.focus(), [])
-  return html`<div ref=${place}><${Card} title=${t('token.of', { name })} note=${t('token.once')}><${Code} text=${secret} /><//></div>`
+/** Shows a new token's secret, which cannot be retrieved later. @param {{name: string, secret: string}} props */
+function TokenSecret({ name, secret }) {
+  const container = useRef(/** @type {HTMLElement | null} */ (null))
+  useEffect(() => container.current?.querySelector('button')?.focus(), [])
+  return html`<div ref=${container}><${Card} title=${t('token.title', { name })} note=${t('token.once')}><${Code} text=${secret} /><//></div>`
 }
 
-/** @param {{onMade: (made: {name: string, secret: string}) => void}} props */
-function New({ onMade }) {
-  const first = useRef(/** @type {HTMLInputElement | null} */ (null))
-  const [trouble, fail] = useState(/** @type {any} */ (null))
-  const [busy, work] = useState(false)
-  useEffect(() => first.current?.focus(), [])
+/** @param {{onCreated: (made: {name: string, secret: string}) => void}} props */
+function TokenForm({ onCreated }) {
+  const nameInput = useRef(/** @type {HTMLInputElement | null} */ (null))
+  const [failure, setFailure] = useState(/** @type {any} */ (null))
+  const [busy, setBusy] = useState(false)
+  useEffect(() => nameInput.current?.focus(), [])
   /** @param {string} name @param {string} label @param {any} input @param {string} [hint] */
   const field = (name, label, input, hint) => {
-    const wrong = trouble?.violations?.filter((/** @type {any} */ one) => one.field.startsWith(name)).map((/** @type {any} */ one) => one.description).join('; ')
-    return html`<div class="field ${wrong ? 'wrong' : ''}"><label><span>${label}</span>${input}</label>${(wrong || hint) && html`<small>${wrong || hint}</small>`}</div>`
+    const problem = failure?.violations?.filter((/** @type {any} */ item) => item.field.startsWith(name)).map((/** @type {any} */ item) => item.description).join('; ')
+    return html`<div class="field ${problem ? 'wrong' : ''}"><label><span>${label}</span>${input}</label>${(problem || hint) && html`<small>${problem || hint}</small>`}</div>`
   }
   /** @param {SubmitEvent} event */
   const submit = async (event) => {
     event.preventDefault()
-    const typed = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.target))))
+    const values = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.target))))
     const lines = (/** @type {string} */ text) => text.split('\n').map((line) => line.trim()).filter(Boolean)
-    const name = typed.name.trim()
-    const body = { name, role: typed.role, node_groups: lines(typed.node_groups), kinds: lines(typed.kinds), lifetime: typed.lifetime.trim() || undefined }
-    work(true)
-    fail(null)
-    const refused = (/** @type {any} */ error) => {
-      fail(error)
+    const name = values.name.trim()
+    const body = { name, role: values.role, node_groups: lines(values.node_groups), kinds: lines(values.kinds), lifetime: values.lifetime.trim() || undefined }
+    setBusy(true)
+    setFailure(null)
+    const onRejected = (/** @type {any} */ error) => {
+      setFailure(error)
       throw error
     }
-    // Who asks again after the answer was lost hears that it is made, and no secret.
-    const answer = await perform(t('token.new'), () => act('/v1/access/tokens', body).catch(refused), (told) => ({ tone: told.secret ? 'good' : 'bad', text: t(told.secret ? 'token.made' : 'token.lost', { name }) }))
-    work(false)
-    if (!answer) return
-    if (answer.secret) onMade({ name, secret: answer.secret })
-    ask({ new: undefined }, true)
+    // If the first response was lost, the retry confirms that the token exists but does not include its secret.
+    const response = await perform(t('token.new'), () => write('/v1/access/tokens', body).catch(onRejected), (result) => ({ tone: result.secret ? 'good' : 'bad', text: t(result.secret ? 'token.created' : 'token.lost', { name }) }))
+    setBusy(false)
+    if (!response) return
+    if (response.secret) onCreated({ name, secret: response.secret })
+    setQuery({ new: undefined }, true)
   }
   return html`<form class="form" onSubmit=${submit}><${Card} title=${t('token.new')}>
     <div class="fields">
-      ${field('name', t('name'), html`<input ref=${first} name="name" required maxlength="64" autocomplete="off" spellcheck=${false} />`, t('token.name.hint'))}
-      ${field('role', t('role'), html`<select name="role">${ROLES.map((role) => html`<option value=${role} selected=${role === 'VIEWER'}>${role.toLowerCase()}: ${term('role', role)}</option>`)}</select>`)}
-      ${field('lifetime', t('lasts'), html`<input name="lifetime" autocomplete="off" />`, t('lasts.hint'))}
+      ${field('name', t('name'), html`<input ref=${nameInput} name="name" required maxlength="64" autocomplete="off" spellcheck=${false} />`, t('token.name.hint'))}
+      ${field('role', t('role'), html`<select name="role">${ROLES.map((role) => html`<option value=${role} selected=${role === 'VIEWER'}>${role.toLowerCase()}: ${enumLabel('role', role)}</option>`)}</select>`)}
+      ${field('lifetime', t('lifetime'), html`<input name="lifetime" autocomplete="off" />`, t('lifetime.hint'))}
     </div><div class="fields">
-      ${field('node_groups', t('menu.groups'), html`<textarea name="node_groups" rows="2" spellcheck=${false}></textarea>`, t('lines.hint'))}
-      ${field('kinds', t('kinds'), html`<textarea name="kinds" rows="2" spellcheck=${false}></textarea>`, t('lines.hint'))}
+      ${field('node_groups', t('menu.groups'), html`<textarea name="node_groups" rows="2" spellcheck=${false}></textarea>`, t('scope.hint'))}
+      ${field('kinds', t('kinds'), html`<textarea name="kinds" rows="2" spellcheck=${false}></textarea>`, t('scope.hint'))}
     </div>
-    <div class="acts"><${Button} needs="ADMINISTER" type="submit" class="main" disabled=${busy}>${t('token.make')}<//><a class="button" href=${changed({ new: undefined })}>${t('leave')}</a></div>
+    <div class="actions"><${Button} needs="ADMINISTER" type="submit" class="primary" disabled=${busy}>${t('token.create')}<//><a class="button" href=${urlWith({ new: undefined })}>${t('cancel')}</a></div>
   <//></form>`
 }

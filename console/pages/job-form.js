@@ -1,204 +1,207 @@
-// A new job, a copy of one, or a change of one: what to run, where, and when, with the next instants as one types.
+// The form that creates, clones or edits a job. It previews a cron expression's next occurrences as the user types.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { act, jobPath, PREFIX, read, readText } from '../app/api.js'
+import { jobPath, PREFIX, read, readText, write } from '../app/api.js'
 import { html } from '../app/html.js'
-import { leadership, useLive } from '../app/live.js'
-import { asked, go, here, isNarrow, ownGroup, ownGroups } from '../app/route.js'
-import { refusal, t, term } from '../app/i18n.js'
-import { Card, Code, Heading, Trouble } from '../components/common.js'
-import { Builder } from '../components/cron-builder.js'
+import { leadership, usePolling } from '../app/live.js'
+import { allowedGroups, currentUrl, defaultGroup, isRestricted, navigate, queryParam } from '../app/route.js'
+import { enumLabel, errorText, t, violationText } from '../app/i18n.js'
+import { Card, Code, Heading, LoadError } from '../components/common.js'
+import { CronBuilder } from '../components/cron-builder.js'
 import { Button } from '../components/permissions.js'
-import { blank, changesOf, formOf, fresh, hasBytes, isStuck, jobOf, keep, recall, typed } from '../components/job-draft.js'
+import { changesOf, draftOf, editedFields, emptyDraft, hasBinaryPayload, isTooLargeForUrl, jobOf, loadDraft, newIdentity, saveDraft } from '../components/job-draft.js'
 import { perform } from '../components/notifications.js'
-import { Instants, preview } from '../components/schedule.js'
+import { Occurrences, previewCron } from '../components/schedule.js'
 import { payloadOf } from './job-detail.js'
 
-const WHEN = /** @type {const} */ (['now', 'at', 'delay', 'cron', 'repeat'])
+const SCHEDULE_TYPES = /** @type {const} */ (['now', 'at', 'delay', 'cron', 'repeat'])
 const PRESETS = /** @type {const} */ ([['minute', '0 * * * * ?'], ['hour', '0 0 * * * ?'], ['night', '0 0 2 * * ?'], ['workday', '0 0 9 ? * MON-FRI'], ['month', '0 0 3 1 * ?']])
 const ZONES = ['UTC', ...(Intl.supportedValuesOf?.('timeZone') ?? [])]
-const RULES = ['AUTO', 'SKIP_SECOND', 'SKIP_FIRST', 'SHIFT_FIRST', 'SHIFT_BOTH']
-const SPAN = '[0-9.]+ *(ms|s|m|min|h|d|w)( *[0-9.]+ *(ms|s|m|min|h|d))*'
+const DST_RULES = ['AUTO', 'SKIP_SECOND', 'SKIP_FIRST', 'SHIFT_FIRST', 'SHIFT_BOTH']
+const DURATION_PATTERN = '[0-9.]+ *(ms|s|m|min|h|d|w)( *[0-9.]+ *(ms|s|m|min|h|d))*'
 
-/** Why a text that looks like JSON is none. @param {string} text */
-function notJson(text) {
+/** Returns a warning if a text looks like JSON but is invalid, or else an empty string. @param {string} text */
+function jsonWarning(text) {
   if (!/^\s*[[{]/.test(text)) return ''
   try {
     JSON.parse(text)
     return ''
   } catch (error) {
-    return t('json.bad', { why: /** @type {Error} */ (error).message })
+    return t('json.invalid', { error: /** @type {Error} */ (error).message })
   }
 }
 
-/** Each job that is copied or edited has a form of its own. */
-export default () => html`<${Form} key=${here.value} view=${here.value} />`
+/** The key gives each cloned or edited job its own form state. */
+export default () => html`<${Form} key=${currentUrl.value} view=${currentUrl.value} />`
 
 /** @param {{view: string}} props */
 function Form({ view }) {
-  const from = asked('edit') || asked('copy')
-  const editing = Boolean(asked('edit'))
-  const [kept, forget] = useState(() => recall(view))
-  // What the form has before anybody types.
-  const [first, begin] = useState(() => (isNarrow() ? { ...blank(), node_group: ownGroup() } : blank()))
-  const [draft, set] = useState({ ...first, ...kept?.typed })
-  const [once, renew] = useState(() => kept?.once ?? fresh())
-  const [fits, fit] = useState(true)
+  const sourceId = queryParam('edit') || queryParam('copy')
+  const editing = Boolean(queryParam('edit'))
+  const [saved, setSaved] = useState(() => loadDraft(view))
+  // The form's values before any input.
+  const [initial, setInitial] = useState(() => (isRestricted() ? { ...emptyDraft(), node_group: defaultGroup() } : emptyDraft()))
+  const [draft, setDraft] = useState({ ...initial, ...saved?.typed })
+  const [identity, setIdentity] = useState(() => saved?.once ?? newIdentity())
+  const [isSaved, setIsSaved] = useState(true)
   const latest = useRef(draft)
   latest.current = draft
-  const [before, remember] = useState(/** @type {any} */ (null))
-  const [trouble, fail] = useState(/** @type {any} */ (null))
-  const [busy, work] = useState(false)
+  const [original, setOriginal] = useState(/** @type {any} */ (null))
+  const [failure, setFailure] = useState(/** @type {any} */ (null))
+  const [busy, setBusy] = useState(false)
   useEffect(() => {
-    if (!from) return
-    readText(jobPath(from)).then((text) => {
+    if (!sourceId) return
+    readText(jobPath(sourceId)).then((text) => {
       const { job } = JSON.parse(text)
-      const read = formOf({ spec: job.spec, payload: payloadOf(text, ['job', 'spec']) })
-      const first = editing ? read : { ...read, task_id: '' }
-      remember({ draft: read, revision: job.revision, id: job.job_id })
-      begin(first)
-      set({ ...first, ...kept?.typed })
-    }, fail)
-  }, [from])
+      const stored = draftOf({ spec: job.spec, payload: payloadOf(text, ['job', 'spec']) })
+      const initial = editing ? stored : { ...stored, task_id: '' }
+      setOriginal({ draft: stored, revision: job.revision, id: job.job_id })
+      setInitial(initial)
+      setDraft({ ...initial, ...saved?.typed })
+    }, setFailure)
+  }, [sourceId])
 
-  const node_group = isNarrow() ? draft.node_group : ''
-  const known = useLive(async (signal) => {
+  const node_group = isRestricted() ? draft.node_group : ''
+  const known = usePolling(async (signal) => {
     const [groups, nodes] = await Promise.all([read('/v1/groups', { node_group }, signal), read('/v1/nodes', { type: 'TASKTRACKER', node_group, online_only: true, page_size: 200 }, signal)])
     return { groups: groups.node_groups, nodes: nodes.nodes }
   }, [node_group], 10_000).data
-  const own = ownGroups()
+  const allowed = allowedGroups()
   const groups = known?.groups.map((/** @type {any} */ group) => group.name) ?? []
   const trackers = known?.nodes.filter((/** @type {any} */ node) => node.node_group === draft.node_group) ?? []
   const kinds = [...new Set(/** @type {string[]} */ (trackers.flatMap((/** @type {any} */ node) => node.kinds ?? [])))]
-  const takesAll = trackers.some((/** @type {any} */ node) => !node.kinds?.length)
-  const nobody = known && draft.node_group && !trackers.length ? t('nobody.there', { group: draft.node_group }) : known && draft.kind && !takesAll && !kinds.includes(draft.kind) ? t('nobody.takes', { kind: draft.kind }) : ''
+  const acceptsAnyKind = trackers.some((/** @type {any} */ node) => !node.kinds?.length)
+  const noTrackerWarning = known && draft.node_group && !trackers.length ? t('no.tasktracker.online', { group: draft.node_group }) : known && draft.kind && !acceptsAnyKind && !kinds.includes(draft.kind) ? t('no.tasktracker.for.kind', { kind: draft.kind }) : ''
 
   const cron = draft.when === 'cron' && { expression: draft.expression, time_zone: draft.time_zone, dst: draft.dst }
-  const next = useLive(async (signal) => {
+  const next = usePolling(async (signal) => {
     if (!cron || cron.expression.trim() === '') return null
-    // Who types on wants the last answer alone.
-    await new Promise((resume) => setTimeout(resume, 120))
+    // Debounce: further typing aborts this request before it is sent.
+    await new Promise((resolve) => setTimeout(resolve, 120))
     signal.throwIfAborted()
-    return preview(cron, signal)
+    return previewCron(cron, signal)
   }, [JSON.stringify(cron)], 0)
 
-  /** Another job than the one that was tried before, if one was. @param {import('../components/job-draft.js').Draft} draft */
+  /**
+   * Updates and saves the draft. A changed draft is a different job, so it gets a new idempotency key.
+   * @param {import('../components/job-draft.js').Draft} draft
+   */
   const change = (draft) => {
-    const next = { typed: typed(first, draft), once: fresh() }
-    set(draft)
-    renew(next.once)
-    fit(keep(view, Object.keys(next.typed).length ? next : undefined))
+    const next = { typed: editedFields(initial, draft), once: newIdentity() }
+    setDraft(draft)
+    setIdentity(next.once)
+    setIsSaved(saveDraft(view, Object.keys(next.typed).length ? next : undefined))
   }
   const clear = () => {
-    change(first)
-    forget(undefined)
-    fail(null)
+    change(initial)
+    setSaved(undefined)
+    setFailure(null)
   }
-  const named = draft.task_id.trim() || `${draft.kind || 'job'}-${once.name}`
-  const job = jobOf({ ...draft, task_id: named })
+  const taskId = draft.task_id.trim() || `${draft.kind || 'job'}-${identity.name}`
+  const job = jobOf({ ...draft, task_id: taskId })
   /** @param {keyof typeof draft} name */
   const bind = (name) => ({ name, value: draft[name], onInput: (/** @type {any} */ event) => change({ ...draft, [name]: event.target.type === 'checkbox' ? event.target.checked : event.target.value }) })
-  /** What the API says of a field. @param {string} name */
-  const wrong = (name) => trouble?.violations?.filter((/** @type {any} */ one) => one.field.replace(/^job\./, '').startsWith(name)).map((/** @type {any} */ one) => one.description).join('; ')
+  /** Returns the API's validation errors for a field. @param {string} name */
+  const fieldError = (name) => failure?.violations?.filter((/** @type {any} */ item) => item.field.replace(/^job\./, '').startsWith(name)).map(violationText).join('; ')
   /** @param {string} name @param {string} label @param {any} input @param {string} [hint] */
-  const field = (name, label, input, hint) => html`<div class="field ${wrong(name) ? 'wrong' : ''}"><label><span>${label}</span>${input}</label>${(wrong(name) || hint) && html`<small>${wrong(name) || hint}</small>`}</div>`
+  const field = (name, label, input, hint) => html`<div class="field ${fieldError(name) ? 'wrong' : ''}"><label><span>${label}</span>${input}</label>${(fieldError(name) || hint) && html`<small>${fieldError(name) || hint}</small>`}</div>`
 
   /** @param {SubmitEvent} event */
   const submit = async (event) => {
     event.preventDefault()
-    work(true)
-    fail(null)
-    const refused = (/** @type {any} */ error) => {
-      fail(error)
-      // The same key would get the same refusal.
+    setBusy(true)
+    setFailure(null)
+    const onRejected = (/** @type {any} */ error) => {
+      setFailure(error)
+      // A retry with the same idempotency key would return the same rejection, so the key is renewed.
       if (!error.retryable) change(latest.current)
       throw error
     }
     if (editing) {
-      const changes = changesOf(before.draft, draft)
-      const body = { job: changes.job, update_mask: changes.names.join(','), expected_revision: before.revision }
-      const answer = changes.names.length
-        ? await perform(t('save'), () => act(`${jobPath(before.id)}/update`, body).catch(refused), (answer) => ({ tone: answer.outcome === 'UPDATED' ? 'good' : 'odd', text: term('did.update', answer.outcome) }))
+      const changes = changesOf(original.draft, draft)
+      const body = { job: changes.job, update_mask: changes.names.join(','), expected_revision: original.revision }
+      const response = changes.names.length
+        ? await perform(t('save'), () => write(`${jobPath(original.id)}/update`, body).catch(onRejected), (response) => ({ tone: response.outcome === 'UPDATED' ? 'good' : 'warn', text: enumLabel('outcome.update', response.outcome) }))
         : { outcome: 'UPDATED' }
-      if (answer && answer.outcome === 'UPDATED') {
-        keep(view)
-        go(`/jobs/${before.id}`)
+      if (response && response.outcome === 'UPDATED') {
+        saveDraft(view)
+        navigate(`/jobs/${original.id}`)
       }
     } else {
       const body = { ...job, on_conflict: draft.on_conflict }
-      keep(view, { typed: typed(first, draft), once })
-      const answer = await perform(t('submit'), () => act('/v1/jobs', body, 'POST', once.key).catch(refused), (answer) => ({ tone: answer.outcome === 'EXISTS' ? 'odd' : 'good', text: html`<b>${named}</b> ${term('did.submit', answer.outcome)}` }))
-      if (answer) {
-        keep(view)
-        go(`/jobs/${answer.job_id}`)
+      saveDraft(view, { typed: editedFields(initial, draft), once: identity })
+      const response = await perform(t('submit'), () => write('/v1/jobs', body, 'POST', identity.key).catch(onRejected), (response) => ({ tone: response.outcome === 'EXISTS' ? 'warn' : 'good', text: html`<b>${taskId}</b> ${enumLabel('outcome.submit', response.outcome)}` }))
+      if (response) {
+        saveDraft(view)
+        navigate(`/jobs/${response.job_id}`)
       }
     }
-    work(false)
+    setBusy(false)
   }
-  if (from && !before) return html`<${Heading} title=${t(editing ? 'edit' : 'copy.job')} /><${Trouble} error=${trouble} />`
+  if (sourceId && !original) return html`<${Heading} title=${t(editing ? 'edit' : 'clone')} /><${LoadError} error=${failure} />`
 
   return html`
-    <${Heading} title=${editing ? t('edit.title', { name: before.draft.task_id }) : t('menu.new')} />
+    <${Heading} title=${editing ? t('edit.title', { name: original.draft.task_id }) : t('menu.new')} />
     <form class="columns form" onSubmit=${submit}>
       <div>
-        ${(kept || trouble?.retryable) && !busy && html`<p class="banner odd">${t(editing ? 'draft.edit' : 'draft.back')} <button type="button" class="quiet" onClick=${clear}>${t('draft.anew')}</button></p>`}
-        ${!fits && html`<p class="banner odd" role="alert">${t('draft.unkept')}</p>`}
-        ${fits && leadership.value.state === 'unreachable' && isStuck(view) && html`<p class="banner odd" role="alert">${t('draft.stays', { address: location.host })}</p>`}
-        ${from && !editing && html`<p class="banner">${t('copy.secrets')}</p>`}
-        <${Card} title=${t('what')}>
+        ${(saved || failure?.retryable) && !busy && html`<p class="banner warn">${t(editing ? 'draft.restored.edit' : 'draft.restored')} <button type="button" class="ghost" onClick=${clear}>${t('draft.discard')}</button></p>`}
+        ${!isSaved && html`<p class="banner warn" role="alert">${t('draft.not.saved')}</p>`}
+        ${isSaved && leadership.value.state === 'unreachable' && isTooLargeForUrl(view) && html`<p class="banner warn" role="alert">${t('draft.not.transferable', { address: location.host })}</p>`}
+        ${sourceId && !editing && html`<p class="banner">${t('clone.secrets')}</p>`}
+        <${Card} title=${t('form.job')}>
           <div class="fields">
-            ${field('kind', t('kind'), html`<input ...${bind('kind')} required maxlength="64" list="kinds" autocomplete="off" spellcheck=${false} autofocus=${!from} />`, nobody || t('kind.hint'))}
-            ${field('node_group', t('group'), own.length ? html`<select ...${bind('node_group')}>${own.map((one) => html`<option value=${one} selected=${draft.node_group === one}>${one}</option>`)}</select>` : html`<input ...${bind('node_group')} required maxlength="64" list="groups" autocomplete="off" spellcheck=${false} />`, t('group.hint'))}
+            ${field('kind', t('kind'), html`<input ...${bind('kind')} required maxlength="64" list="kinds" autocomplete="off" spellcheck=${false} autofocus=${!sourceId} />`, noTrackerWarning || t('kind.hint'))}
+            ${field('node_group', t('group'), allowed.length ? html`<select ...${bind('node_group')}>${allowed.map((item) => html`<option value=${item} selected=${draft.node_group === item}>${item}</option>`)}</select>` : html`<input ...${bind('node_group')} required maxlength="64" list="groups" autocomplete="off" spellcheck=${false} />`, t('group.hint'))}
           </div>
-          ${kinds.length > 0 && !editing && html`<p class="presets">${kinds.slice(0, 12).map((kind) => html`<button type="button" class="quiet" onClick=${() => change({ ...draft, kind })}>${kind}</button>`)}</p>`}
+          ${kinds.length > 0 && !editing && html`<p class="presets">${kinds.slice(0, 12).map((kind) => html`<button type="button" class="ghost" onClick=${() => change({ ...draft, kind })}>${kind}</button>`)}</p>`}
           <datalist id="kinds">${kinds.map((kind) => html`<option value=${kind} />`)}</datalist>
           <datalist id="groups">${groups.map((/** @type {string} */ group) => html`<option value=${group} />`)}</datalist>
-          ${field('payload', t('payload'), html`<textarea ...${bind('payload')} rows="5" spellcheck=${false} placeholder=${draft.kind === 'sh' ? 'echo hello' : '{"id": 7}'}></textarea>`, notJson(draft.payload) || t(hasBytes(draft) ? 'payload.bytes' : 'payload.hint'))}
+          ${field('payload', t('payload'), html`<textarea ...${bind('payload')} rows="5" spellcheck=${false} placeholder=${draft.kind === 'sh' ? 'echo hello' : '{"id": 7}'}></textarea>`, jsonWarning(draft.payload) || t(hasBinaryPayload(draft) ? 'payload.binary' : 'payload.hint'))}
           ${field('task_id', t('task.id'), html`<input ...${bind('task_id')} maxlength="64" placeholder=${editing ? '' : t('task.auto')} disabled=${editing} autocomplete="off" spellcheck=${false} />`, t('task.hint'))}
         <//>
-        <${Card} title=${t('when')}>
-          <div class="segments" role="group" aria-label=${t('when')}>${WHEN.map((when) => html`<button type="button" disabled=${editing && when !== draft.when} aria-pressed=${draft.when === when ? 'true' : 'false'} onClick=${() => change({ ...draft, when })}>${t(`when.${when}`)}</button>`)}</div>
-          ${draft.when === 'at' && field('trigger_time', t('at.time'), html`<input type="datetime-local" step="1" required ...${bind('at')} />`)}
-          ${draft.when === 'delay' && field('trigger_delay', t('after'), html`<input required pattern=${SPAN} ...${bind('delay')} />`, t('span.hint'))}
+        <${Card} title=${t('form.schedule')}>
+          <div class="segments" role="group" aria-label=${t('form.schedule')}>${SCHEDULE_TYPES.map((when) => html`<button type="button" disabled=${editing && when !== draft.when} aria-pressed=${draft.when === when ? 'true' : 'false'} onClick=${() => change({ ...draft, when })}>${t(`when.${when}`)}</button>`)}</div>
+          ${draft.when === 'at' && field('trigger_time', t('run.at'), html`<input type="datetime-local" step="1" required ...${bind('at')} />`)}
+          ${draft.when === 'delay' && field('trigger_delay', t('delay'), html`<input required pattern=${DURATION_PATTERN} ...${bind('delay')} />`, t('duration.hint'))}
           ${draft.when === 'cron' && html`
             <div class="fields">
-              ${field('cron.expression', t('expression'), html`<input class="code-like" required ...${bind('expression')} spellcheck=${false} autocomplete="off" aria-describedby="instants" />`)}
+              ${field('cron.expression', t('expression'), html`<input class="code-like" required ...${bind('expression')} spellcheck=${false} autocomplete="off" aria-describedby="occurrences" />`)}
               ${field('cron.time_zone', t('zone'), html`<input ...${bind('time_zone')} list="zones" spellcheck=${false} autocomplete="off" />`)}
             </div>
             <datalist id="zones">${ZONES.map((zone) => html`<option value=${zone} />`)}</datalist>
-            <${Builder} expression=${draft.expression} onChange=${(/** @type {string} */ expression) => change({ ...draft, expression })} />
-            <p class="presets">${PRESETS.map(([name, expression]) => html`<button type="button" class="quiet" onClick=${() => change({ ...draft, expression })}>${t(`preset.${name}`)}</button>`)}</p>
-            <div id="instants" aria-live="polite">${next.error ? html`<${Trouble} error=${next.error.violations?.[0] ? { message: next.error.violations[0].description, reason: '' } : next.error} />` : next.data && html`<${Instants} answer=${next.data} />`}</div>`}
+            <${CronBuilder} expression=${draft.expression} onChange=${(/** @type {string} */ expression) => change({ ...draft, expression })} />
+            <p class="presets">${PRESETS.map(([name, expression]) => html`<button type="button" class="ghost" onClick=${() => change({ ...draft, expression })}>${t(`preset.${name}`)}</button>`)}</p>
+            <div id="occurrences" aria-live="polite">${next.error ? html`<${LoadError} error=${next.error.violations?.[0] ? { message: violationText(next.error.violations[0]), reason: '' } : next.error} />` : next.data && html`<${Occurrences} preview=${next.data} />`}</div>`}
           ${draft.when === 'repeat' && html`<div class="fields">
-            ${field('repeat.interval', t('interval'), html`<input required pattern=${SPAN} ...${bind('interval')} />`, t('span.hint'))}
-            ${field('repeat.count', t('times'), html`<input type="number" min="1" ...${bind('count')} placeholder=${t('for.ever')} />`)}
-            ${field('repeat.first_time', t('first.time'), html`<input type="datetime-local" step="1" ...${bind('first')} />`)}</div>`}
+            ${field('repeat.interval', t('interval'), html`<input required pattern=${DURATION_PATTERN} ...${bind('interval')} />`, t('duration.hint'))}
+            ${field('repeat.count', t('run.count'), html`<input type="number" min="1" ...${bind('count')} placeholder=${t('unlimited')} />`)}
+            ${field('repeat.first_time', t('first.run'), html`<input type="datetime-local" step="1" ...${bind('first')} />`)}</div>`}
         <//>
-        <${Card}><details><summary>${t('more.settings')}</summary>
+        <${Card}><details><summary>${t('advanced')}</summary>
           <div class="fields">
             ${field('priority', t('priority'), html`<input type="number" ...${bind('priority')} placeholder="100" />`, t('priority.hint'))}
-            ${field('run_timeout', t('timeout'), html`<input pattern=${SPAN} ...${bind('run_timeout')} placeholder=${t('none')} />`, t('timeout.hint'))}
-            ${field('start_deadline', t('deadline'), html`<input pattern=${SPAN} ...${bind('start_deadline')} placeholder=${t('none')} />`, t('deadline.hint'))}
+            ${field('run_timeout', t('timeout'), html`<input pattern=${DURATION_PATTERN} ...${bind('run_timeout')} placeholder=${t('none')} />`, t('timeout.hint'))}
+            ${field('start_deadline', t('deadline'), html`<input pattern=${DURATION_PATTERN} ...${bind('start_deadline')} placeholder=${t('none')} />`, t('deadline.hint'))}
           </div><div class="fields">
             ${field('retry.retries_max', t('retries'), html`<input type="number" min="0" max="10000" ...${bind('retries')} placeholder="0" />`)}
-            ${field('retry', t('pause.between'), html`<input pattern=${SPAN} ...${bind('pause')} />`)}
-            ${field('retry.backoff', t('pause.grows'), html`<select ...${bind('backoff')}><option value="fixed" selected=${draft.backoff === 'fixed'}>${t('pause.fixed')}</option><option value="exponential" selected=${draft.backoff === 'exponential'}>${t('pause.doubles')}</option></select>`)}
+            ${field('retry', t('retry.delay'), html`<input pattern=${DURATION_PATTERN} ...${bind('pause')} />`)}
+            ${field('retry.backoff', t('backoff'), html`<select ...${bind('backoff')}><option value="fixed" selected=${draft.backoff === 'fixed'}>${t('backoff.fixed')}</option><option value="exponential" selected=${draft.backoff === 'exponential'}>${t('backoff.exponential')}</option></select>`)}
           </div>
           ${(draft.when === 'cron' || draft.when === 'repeat') && html`<div class="fields">
-            ${field('misfire', t('misfire'), html`<select ...${bind('misfire')}>${/** @type {const} */ (['once', 'skip', 'catch_up']).map((one) => html`<option value=${one} selected=${draft.misfire === one}>${t(`misfire.${one}`, { count: draft.catch_up })}</option>`)}</select>`, t('misfire.hint'))}
-            ${draft.misfire === 'catch_up' && field('misfire.catch_up', t('times'), html`<input type="number" min="1" max="1000" ...${bind('catch_up')} />`)}
-            ${draft.when === 'cron' && field('cron.dst', t('dst'), html`<select ...${bind('dst')}>${RULES.map((rule) => html`<option value=${rule === 'AUTO' ? '' : rule} selected=${(draft.dst || 'AUTO') === rule}>${term('dst', rule)}</option>`)}</select>`)}
-          </div><label class="check"><input type="checkbox" name="relies" checked=${draft.relies} onChange=${bind('relies').onInput} /> ${t('relies.hint')}</label>`}
+            ${field('misfire', t('misfire'), html`<select ...${bind('misfire')}>${/** @type {const} */ (['once', 'skip', 'catch_up']).map((item) => html`<option value=${item} selected=${draft.misfire === item}>${t(`misfire.${item}`, { count: draft.catch_up })}</option>`)}</select>`, t('misfire.hint'))}
+            ${draft.misfire === 'catch_up' && field('misfire.catch_up', t('run.count'), html`<input type="number" min="1" max="1000" ...${bind('catch_up')} />`)}
+            ${draft.when === 'cron' && field('cron.dst', t('dst'), html`<select ...${bind('dst')}>${DST_RULES.map((rule) => html`<option value=${rule === 'AUTO' ? '' : rule} selected=${(draft.dst || 'AUTO') === rule}>${enumLabel('dst', rule)}</option>`)}</select>`)}
+          </div><label class="check"><input type="checkbox" name="relies" checked=${draft.relies} onChange=${bind('relies').onInput} /> ${t('no.overlap.hint')}</label>`}
           ${field('params', t('params'), html`<textarea ...${bind('params')} rows="2" spellcheck=${false} placeholder="name=value"></textarea>`, t('params.hint'))}
           <div class="fields">
-            ${field('submit_node_group', t('feedback.to'), html`<input ...${bind('feedback')} maxlength="64" placeholder=${t('nobody')} />`, t('feedback.hint'))}
-            ${!editing && field('on_conflict', t('conflict'), html`<select ...${bind('on_conflict')}>${/** @type {const} */ (['REJECT', 'IGNORE', 'REPLACE']).map((one) => html`<option value=${one} selected=${draft.on_conflict === one}>${t(`conflict.${one}`)}</option>`)}</select>`)}
+            ${field('submit_node_group', t('feedback.group'), html`<input ...${bind('feedback')} maxlength="64" placeholder=${t('none')} />`, t('feedback.hint'))}
+            ${!editing && field('on_conflict', t('conflict'), html`<select ...${bind('on_conflict')}>${/** @type {const} */ (['REJECT', 'IGNORE', 'REPLACE']).map((item) => html`<option value=${item} selected=${draft.on_conflict === item}>${t(`conflict.${item}`)}</option>`)}</select>`)}
           </div>
         </details><//>
       </div>
       <div class="side">
-        ${trouble && html`<p class="trouble" role="alert">${refusal(trouble)}</p>`}
-        <${Button} needs="SUBMIT" type="submit" class="main big" disabled=${busy}>${t(editing ? 'save' : 'submit')}<//>
-        ${!editing && html`<details><summary>${t('as.command')}</summary><${Code} text=${`curl -f --json '${JSON.stringify(job).replaceAll("'", "'\\''")}' ${location.origin}${PREFIX}/v1/jobs`} /></details>`}
+        ${failure && html`<p class="error-text" role="alert">${errorText(failure)}</p>`}
+        <${Button} needs="SUBMIT" type="submit" class="primary big" disabled=${busy}>${t(editing ? 'save' : 'submit')}<//>
+        ${!editing && html`<details><summary>${t('as.curl')}</summary><${Code} text=${`curl -f --json '${JSON.stringify(job).replaceAll("'", "'\\''")}' ${location.origin}${PREFIX}/v1/jobs`} /></details>`}
       </div>
     </form>`
 }

@@ -1,62 +1,62 @@
-// The job log of all jobs: searched by page, or followed as it is written.
+// The Job log page: a paginated search or a live tail across all jobs.
 import { useState } from 'preact/hooks'
-import { queryText, read } from '../app/api.js'
+import { queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
-import { useLive } from '../app/live.js'
-import { asked, changed } from '../app/route.js'
-import { instant } from '../app/format.js'
-import { t, term } from '../app/i18n.js'
-import { Card, Empty, Filter, GroupFilter, Heading, MoreFilters, Pager, Trouble, useGroups } from '../components/common.js'
-import { lookFurther } from '../components/continue-search.js'
-import { Follow, Line } from '../components/log-tail.js'
-import { explained, say } from '../components/notifications.js'
+import { usePolling } from '../app/live.js'
+import { queryParam, urlWith } from '../app/route.js'
+import { toTimestamp } from '../app/format.js'
+import { enumLabel, t } from '../app/i18n.js'
+import { Card, EmptyState, Filter, GroupFilter, Heading, LoadError, MoreFilters, Pager, useGroups } from '../components/common.js'
+import { findNextMatch } from '../components/continue-search.js'
+import { LogLine, LogTail } from '../components/log-tail.js'
+import { errorDetails, notify } from '../components/notifications.js'
 
 const TYPES = ['RECEIVE', 'SENT', 'FINISHED', 'BIZ', 'FIXED_DEAD', 'RETURNED', 'RETRY', 'DEAD', 'SKIPPED', 'UPDATE', 'SUSPEND', 'RESUME', 'TRIGGER', 'TERMINATE', 'CANCEL', 'RESEND']
 
 export default function Logs() {
-  const following = asked('follow') === '1'
+  const following = queryParam('follow') === '1'
   const filter = {
-    'filter.node_group': asked('group'),
-    'filter.task_id': asked('task'),
+    'filter.node_group': queryParam('group'),
+    'filter.task_id': queryParam('task'),
     // The API takes a job or a run, not both. A run of that job implies the job.
-    'filter.job_id': asked('run').startsWith(`${asked('job')}/`) ? '' : asked('job'),
-    'filter.run_id': asked('run'),
-    'filter.types': asked('type') ? [asked('type')] : [],
-    'filter.level_min': asked('level'),
-    'filter.success': asked('success'),
-    'filter.tasktracker': asked('tasktracker'),
-    'filter.text': asked('text'),
+    'filter.job_id': queryParam('run').startsWith(`${queryParam('job')}/`) ? '' : queryParam('job'),
+    'filter.run_id': queryParam('run'),
+    'filter.types': queryParam('type') ? [queryParam('type')] : [],
+    'filter.level_min': queryParam('level'),
+    'filter.success': queryParam('success'),
+    'filter.tasktracker': queryParam('tasktracker'),
+    'filter.text': queryParam('text'),
   }
-  const query = { ...filter, 'time.from_time': instant(asked('from')), 'time.to_time': instant(asked('to')), newest_first: true, page_size: 100, page_token: asked('page') }
-  const { data, error } = useLive((signal) => (following ? Promise.resolve(null) : read('/v1/logs', query, signal)), [following, JSON.stringify(query)], 5000)
+  const query = { ...filter, 'time.from_time': toTimestamp(queryParam('from')), 'time.to_time': toTimestamp(queryParam('to')), newest_first: true, page_size: 100, page_token: queryParam('page') }
+  const { data, error } = usePolling((signal) => (following ? Promise.resolve(null) : read('/v1/logs', query, signal)), [following, JSON.stringify(query)], 5000)
   const groups = useGroups(10_000)
-  const [looked, look] = useState(0)
-  const further = async () => {
-    await lookFurther('/v1/logs', query, data?.next_page_token, (page) => page.entries, look).catch((error) => say('bad', explained(error)))
-    look(0)
+  const [pagesSearched, setPagesSearched] = useState(0)
+  const continueSearch = async () => {
+    await findNextMatch('/v1/logs', query, data?.next_page_token, (page) => page.entries, setPagesSearched).catch((error) => notify('bad', errorDetails(error)))
+    setPagesSearched(0)
   }
   return html`<${Heading} title=${t('menu.logs')} about=${t('logs.about')}>
-      <a class="button ${following ? '' : 'main'}" href=${changed({ follow: following ? undefined : 1, page: undefined })}>${t(following ? 'search.page' : 'follow')}</a><//>
+      <a class="button ${following ? '' : 'primary'}" href=${urlWith({ follow: following ? undefined : 1, page: undefined })}>${t(following ? 'follow.stop' : 'follow')}</a><//>
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
       <${GroupFilter} groups=${groups.map((group) => group.name)} />
       <${Filter} name="text" label=${t('text')} />
       <${Filter} name="task" label=${t('task.id')} />
       <${Filter} name="job" label=${t('job.id')} />
-      <${Filter} name="type" label=${t('event')} options=${TYPES.map((type) => [type, term('log', type)])} />
+      <${Filter} name="type" label=${t('event')} options=${TYPES.map((type) => [type, enumLabel('log', type)])} />
       <${Filter} name="level" label=${t('level')} options=${['INFO', 'WARN', 'ERROR']} />
       <${MoreFilters} filters=${['success', 'tasktracker', 'run', ...(following ? [] : ['from', 'to'])]}>
-        <${Filter} name="success" label=${t('outcome')} options=${[['true', t('good')], ['false', t('bad')]]} />
+        <${Filter} name="success" label=${t('outcome')} options=${[['true', t('success')], ['false', t('failure')]]} />
         <${Filter} name="tasktracker" label=${t('tasktracker')} />
         <${Filter} name="run" label=${t('run')} />
         ${!following && html`<${Filter} name="from" type="datetime-local" label=${t('from')} /><${Filter} name="to" type="datetime-local" label=${t('to')} />`}
       <//>
     </form>
-    <${Trouble} error=${error} stale=${Boolean(data)} />
+    <${LoadError} error=${error} stale=${Boolean(data)} />
     <${Card} class="tall">${
       following
-        ? html`<${Follow} filter=${filter} stream=${`/v1/logs/tail${queryText(filter)}`} named=${true} />`
-        : data && (data.entries.length ? html`<div class="log" role="region" aria-label=${t('menu.logs')} tabindex="0">${data.entries.map((/** @type {any} */ line) => html`<${Line} line=${line} named=${true} />`)}</div>` : html`<${Empty} title=${t(data.next_page_token ? 'jobs.no.match.yet' : 'log.none')}>
-          ${data.next_page_token && html`<button type="button" class="main" disabled=${looked > 0} onClick=${further}>${t(looked ? 'looking' : 'look.further')}</button>`}<//>`)
+        ? html`<${LogTail} filter=${filter} stream=${`/v1/logs/tail${queryString(filter)}`} showTask=${true} />`
+        : data && (data.entries.length ? html`<div class="log" role="region" aria-label=${t('menu.logs')} tabindex="0">${data.entries.map((/** @type {any} */ line) => html`<${LogLine} line=${line} showTask=${true} />`)}</div>` : html`<${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : 'log.none')}>
+          ${data.next_page_token && html`<button type="button" class="primary" disabled=${pagesSearched > 0} onClick=${continueSearch}>${t(pagesSearched ? 'searching' : 'search.continue')}</button>`}<//>`)
     }<//>
     ${!following && data && html`<${Pager} next=${data.next_page_token} rows=${data.entries.length} />`}`
 }

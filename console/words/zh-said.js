@@ -1,37 +1,222 @@
-// What the API says in English, in Chinese: by what it is about, and by a word of the API. Tests of the server know if one is missing.
+// Chinese translations of the English texts that the API returns. Tests in the server check that no wait reason, alarm rule, limit,
+// error reason or job log message is missing. They search for `'key': '`, so keep that spelling.
 /** @type {Record<string, string>} */
 export default {
-  'wait.NOT_DUE': '{until} 到期', 'wait.RETRY': '将于 {until} 重试', 'wait.NEXT_INSTANT': '下一个时刻是 {until}', 'wait.PLANNING': '正在计算后续时刻',
-  'wait.SUSPENDED': '任务已暂停，恢复后继续', 'wait.GROUP_PAUSED': '节点组 {group} 已暂停（{held}）', 'wait.NO_TASKTRACKER': '节点组 {group} 没有在线的 TaskTracker',
-  'wait.KIND_NOT_TAKEN': '节点组 {group} 没有接受类别 {kind} 的 TaskTracker', 'wait.DRAINED': '节点组 {group} 中能执行它的 TaskTracker 都已停止派发', 'wait.SLOTS_BUSY': '节点组 {group} 的 {slots} 个槽位中有 {busy} 个正忙，{ready} 个运行待执行',
+  // Wait reasons
+  'wait.NOT_DUE': '未到触发时间，将于 {until} 触发',
+  'wait.RETRY': '将于 {until} 重试',
+  'wait.NEXT_INSTANT': '下次触发时间为 {until}',
+  'wait.PLANNING': '正在计算后续触发时间',
+  'wait.SUSPENDED': '任务已暂停，恢复后继续调度',
+  'wait.GROUP_PAUSED': '节点组 {group} 已暂停（{pause}）',
+  'wait.NO_TASKTRACKER': '节点组 {group} 没有在线的 TaskTracker',
+  'wait.KIND_NOT_TAKEN': '节点组 {group} 中没有支持类别 {kind} 的 TaskTracker',
+  'wait.DRAINED': '节点组 {group} 中可执行此任务的 TaskTracker 均已停止派发',
+  'wait.SLOTS_BUSY': '节点组 {group} 的 {slots} 个槽位已占用 {busy} 个，有 {ready} 个实例待执行',
 
-  'alarm.no_tasktracker': '{value} 个运行待执行，但没有在线的 TaskTracker', 'alarm.backlog_age': '最久的待执行运行已等待 {value}', 'alarm.backlog_count': '{value} 个运行待执行', 'alarm.failure_ratio': '最近结束的运行中有 {value} 失败',
-  'alarm.dead_run': '{value} 个运行已耗尽重试或收回次数', 'alarm.cron_lateness': '有运行到期已 {value}，仍未开始', 'alarm.tasktracker_offline': 'TaskTracker 失去响应已 {value}', 'alarm.jobtracker_down': 'JobTracker 没有响应主节点已 {value}',
-  'alarm.clock_skew': '时钟与多数节点相差 {value}', 'alarm.no_leader': '没有已知的主节点已 {value}', 'alarm.disk_low': '磁盘仅剩 {value}，不再接受新任务', 'alarm.open_files': '打开的文件和连接已达上限的 {value}',
-  'alarm.memory': '占用内存 {value}', 'alarm.feedback_backlog': '待发送的反馈已达上限的 {value}', 'alarm.token_expiry': '令牌即将过期或已过期', 'alarm.open_ports': '其他机器可以不经验证访问此 JobTracker',
+  // Alarms, by rule
+  'alarm.no_tasktracker': '节点组 {subject} 有 {value} 个实例待执行，但没有在线的 TaskTracker；请启动或重新连接 TaskTracker',
+  'alarm.backlog_age': '节点组 {subject} 中最早的待执行实例已等待 {value}（阈值 {threshold}）；请确认节点组未暂停，且有支持该类别的空闲 TaskTracker',
+  'alarm.backlog_count': '节点组 {subject} 有 {value} 个实例待执行（阈值 {threshold}）；请增加 TaskTracker 或提高其并发数',
+  'alarm.failure_ratio': '节点组 {subject} 最近结束的实例失败率为 {value}（阈值 {threshold}）；请查看任务日志',
+  'alarm.dead_run': '节点组 {subject} 有 {value} 个实例已耗尽重试或回收次数；请查看任务日志',
+  'alarm.cron_lateness': '节点组 {subject} 有实例已超过触发时间 {value} 仍未开始执行（阈值 {threshold}）；请确认节点组未暂停，且有空闲的 TaskTracker',
+  'alarm.tasktracker_offline': 'TaskTracker {subject} 已离线 {value}（阈值 {threshold}）；请检查其进程和网络',
+  'alarm.jobtracker_down': 'JobTracker {subject} 已有 {value} 未响应主节点（阈值 {threshold}）；请检查其进程和网络',
+  'alarm.clock_skew': 'JobTracker {subject} 的时钟与多数节点相差 {value}；请检查其主机的时间同步（NTP）',
+  'alarm.clock_skew.cluster': '多数节点的时钟曾被调快，导致集群时间比当前时钟快 {value}；时钟追上之前，定时任务将延迟触发；如需立即执行，请使用 raftsman job trigger',
+  'alarm.no_leader': 'JobTracker {subject} 已有 {value} 找不到获得多数派支持的主节点（阈值 {threshold}）；请确认多数 JobTracker 正在运行且网络可达',
+  'alarm.disk_low': 'JobTracker {subject} 的磁盘可用空间仅剩 {value}（下限 {threshold}），已拒绝提交新任务；请清理或扩容磁盘',
+  'alarm.open_files': 'JobTracker {subject} 打开的文件和连接数已达上限的 {value}（阈值 {threshold}）；请调高打开文件数限制（ulimit -n）',
+  'alarm.memory': 'JobTracker {subject} 已占用 {value} 内存（阈值 {threshold}）；请减少积压或增加内存',
+  'alarm.feedback_backlog': 'JobClient 组 {subject} 未送达的反馈已达上限的 {value}（阈值 {threshold}）；请检查该组的 JobClient 和死信',
+  'alarm.token_expiry': '令牌 {subject} 将在 {value} 后过期；请更换后将其吊销',
+  'alarm.token_expiry.expired': '令牌 {subject} 已过期；请更换后将其吊销',
+  'alarm.open_ports': '其他主机无需认证即可访问 JobTracker {subject}',
 
-  'limit.reclaims_max': '运行被收回超过此次数后不再重试', 'limit.request_window': '请求编号的保留时间', 'limit.finished_kept': '已结束运行的保留时间', 'limit.finished_runs_max': '每个节点组保留的已结束运行数',
-  'limit.dead_kept': '未处理的重试耗尽的运行不受已结束运行保留限制的时长', 'limit.dead_runs_max': '每个节点组中不受已结束运行保留限制的未处理重试耗尽的运行数',
-  'limit.offline_kept': '离线 TaskTracker 的显示时间', 'limit.client_kept': '未使用的客户端会话的保留时间', 'limit.biz_log_bytes_max': '一次执行的业务日志字节数；超出部分只计数，不保存',
-  'limit.feedback_max': '每组 JobClient 等待的反馈数和死信数；超出部分丢弃', 'limit.feedback_kept': '反馈的保留时间', 'limit.feedback_tries_max': '处理失败多少次后反馈成为死信', 'limit.job_log_kept': '任务日志的保留时间',
-  'limit.job_log_bytes_max': '任务日志的总大小；先删除最早的', 'limit.node_events_kept': '节点上下线记录的保留时间', 'limit.node_events_max': '节点上下线记录的数量；先删除最早的', 'limit.stats_kept': '监控数据的保留时间',
-  'limit.stats_rows_max': '监控数据的行数：每个节点组、TaskTracker 和 JobTracker 每分钟一行', 'limit.audit_kept': '审计记录的保留时间', 'limit.audit_max': '审计记录的数量；先删除最早的',
-  'limit.group_submits_max': '每个节点组每秒可提交的任务数；0 表示不限', 'limit.token_submits_max': '每个令牌每秒可提交的任务数；0 表示不限', 'limit.group_waiting_max': '节点组中等待的运行达到此数后不再接受新任务；0 表示不限',
+  // Cluster limits, by their names in the API
+  'limit.reclaims_max': '实例最多可被回收的次数，超过后转为重试耗尽',
+  'limit.request_window': '请求 ID 的保留时长，用于对重试的请求去重',
+  'limit.finished_kept': '已结束实例的保留时长',
+  'limit.finished_runs_max': '每个节点组最多保留的已结束实例数，超出时先清理最早的',
+  'limit.dead_kept': '重试耗尽队列中的实例在此时长内不受已结束实例保留策略的限制',
+  'limit.dead_runs_max': '每个节点组的重试耗尽队列中，最多有多少个实例不受已结束实例保留策略的限制',
+  'limit.offline_kept': '离线 TaskTracker 在列表中的保留时长',
+  'limit.client_kept': '闲置客户端会话的保留时长',
+  'limit.biz_log_bytes_max': '单次执行的业务日志大小上限，超出的行只计数，不保存',
+  'limit.feedback_max': '每个 JobClient 组的待确认反馈数上限和死信数上限，超出部分将被丢弃',
+  'limit.feedback_kept': '未确认反馈的保留时长',
+  'limit.feedback_tries_max': '反馈处理失败达到此次数后转为死信',
+  'limit.job_log_kept': '任务日志的保留时长',
+  'limit.job_log_bytes_max': '任务日志的总大小上限，超出时先清理最早的',
+  'limit.node_events_kept': '节点上下线记录的保留时长',
+  'limit.node_events_max': '节点上下线记录的条数上限，超出时先清理最早的',
+  'limit.stats_kept': '监控数据的保留时长',
+  'limit.stats_rows_max': '监控数据的行数上限；每个节点组、TaskTracker 和 JobTracker 每分钟各产生一行',
+  'limit.audit_kept': '审计记录的保留时长',
+  'limit.audit_max': '审计记录的条数上限，超出时先清理最早的',
+  'limit.group_submits_max': '每个节点组每秒最多可提交的任务数，0 表示不限',
+  'limit.token_submits_max': '每个 API 令牌每秒最多可提交的任务数，0 表示不限',
+  'limit.group_waiting_max': '节点组中等待中和待执行的实例达到此数量后拒绝新任务，0 表示不限',
 
-  // Before what a line of the job log says besides.
-  'line.succeeded': '成功', 'line.failed': '失败', 'line.dead': '重试耗尽', 'line.cancelled': '已取消',
-  'line.the TaskTracker was silent for too long': 'TaskTracker 长时间没有响应', 'line.the TaskTracker left without a result': 'TaskTracker 已离开，没有结果', 'line.the TaskTracker\'s process started anew': 'TaskTracker 进程已重新启动',
-  'line.the TaskTracker does not know the execution': 'TaskTracker 不知道此次执行', 'line.it did not stop after its run timeout': '超过执行时限后没有停止', 'line.its TaskTracker interrupted it and gave it back': 'TaskTracker 中断并退回了它',
-  'line.its TaskTracker sent the result again': 'TaskTracker 再次发送了结果', 'line.a result of an older execution came late and changed nothing': '较早一次执行的结果迟到，没有影响',
+  // Job log messages, by their English text before the first colon
+  'line.succeeded': '成功',
+  'line.failed': '失败',
+  'line.dead': '重试耗尽',
+  'line.cancelled': '已取消',
+  'line.the TaskTracker was silent for too long': 'TaskTracker 心跳超时',
+  'line.the TaskTracker left without a result': 'TaskTracker 已下线，未上报结果',
+  'line.the TaskTracker\'s process started anew': 'TaskTracker 进程已重启',
+  'line.the TaskTracker does not know the execution': 'TaskTracker 上没有此次执行的记录',
+  'line.it did not stop after its run timeout': '执行超时后仍未停止',
+  'line.its TaskTracker interrupted it and gave it back': 'TaskTracker 已中断并退回此次执行',
+  'line.its TaskTracker sent the result again': 'TaskTracker 重复上报了结果',
+  'line.a result of an older execution came late and changed nothing': '收到此前某次执行的过期结果，已忽略',
 
-  'error.INVALID_ARGUMENT': '请求有误', 'error.PAGE_TOKEN_INVALID': '分页已失效，请从第一页重新开始', 'error.REQUEST_TOO_LARGE': '请求过大', 'error.PATH_UNKNOWN': '没有此路径', 'error.METHOD_NOT_ALLOWED': '此路径不支持该方法',
-  'error.MEDIA_TYPE_UNSUPPORTED': '只接受 JSON', 'error.UNSUPPORTED': '此 JobTracker 的版本不支持该操作', 'error.UNAUTHENTICATED': '需要有效的令牌', 'error.PERMISSION_DENIED': '令牌没有此权限', 'error.JOB_NOT_FOUND': '没有此任务，或已过保留期',
-  'error.RUN_NOT_FOUND': '没有此运行，或已过保留期', 'error.NODE_NOT_FOUND': '没有此 JobTracker，或它没有响应', 'error.GROUP_NOT_FOUND': '没有此节点组', 'error.GROUP_IN_USE': '节点组仍有任务、保留的运行或在线的 TaskTracker',
-  'error.JOB_EXISTS': '节点组中已有此任务 ID', 'error.REVISION_CONFLICT': '任务已被他人修改，请重新打开', 'error.TOO_MANY_RUNS': '此任务同时进行的运行过多', 'error.IDEMPOTENCY_MISMATCH': '此请求编号已用于另一个请求',
-  'error.SEQUENCE_FORGOTTEN': '不再记得此请求的结果，请先查看任务', 'error.CLIENT_UNKNOWN': '客户端会话已失效', 'error.SESSION_UNKNOWN': 'TaskTracker 会话已失效', 'error.STREAM_REPLACED': '此 TaskTracker 已有新的连接',
-  'error.TASKTRACKER_UNKNOWN': '节点组中没有此 TaskTracker', 'error.TASKTRACKER_OFFLINE': 'TaskTracker 不在线', 'error.IDENTITY_IN_USE': '此标识正被另一个 TaskTracker 使用', 'error.NOT_LEADER': '被询问的 JobTracker 不是主节点，请重试',
-  'error.NO_LEADER': '目前没有主节点，请重试', 'error.NOT_INITIALIZED': '此 JobTracker 尚未加入集群', 'error.NO_JOBTRACKER': '无法连接任何 JobTracker', 'error.SHUTTING_DOWN': '此 JobTracker 正在停止，请重试',
-  'error.DEADLINE_EXCEEDED': '没有及时得到答复；操作可能已经执行', 'error.OUTCOME_UNKNOWN': '主节点刚刚更换；操作可能已经执行', 'error.BUSY': '集群或节点组繁忙，请稍后重试', 'error.DISK_LOW': '某个 JobTracker 的磁盘空间不足',
-  'error.SUBMIT_LIMITED': '提交过快', 'error.FAIL_STORE_FULL': '没有 JobTracker 响应，本地存储已满', 'error.MEMBERSHIP_BUSY': '正在进行另一项成员变更', 'error.NODE_BEHIND': '某个 JobTracker 尚未跟上', 'error.MAJORITY_AT_RISK': '此变更会使集群失去多数',
+  // Errors, by reason
+  'error.INVALID_ARGUMENT': '请求参数无效',
+  'error.PAGE_TOKEN_INVALID': '分页已失效，请返回第一页',
+  'error.REQUEST_TOO_LARGE': '请求过大',
+  'error.PATH_UNKNOWN': '请求路径不存在',
+  'error.METHOD_NOT_ALLOWED': '此路径不支持该请求方法',
+  'error.MEDIA_TYPE_UNSUPPORTED': '仅支持 JSON 格式',
+  'error.UNSUPPORTED': '此 JobTracker 的版本不支持该操作',
+  'error.UNAUTHENTICATED': '需要有效的令牌',
+  'error.PERMISSION_DENIED': '令牌权限不足',
+  'error.JOB_NOT_FOUND': '任务不存在或已被清理',
+  'error.RUN_NOT_FOUND': '实例不存在或已被清理',
+  'error.NODE_NOT_FOUND': 'JobTracker 不存在或无响应',
+  'error.GROUP_NOT_FOUND': '节点组不存在',
+  'error.GROUP_IN_USE': '节点组中仍有任务、保留的运行记录或在线的 TaskTracker',
+  'error.JOB_EXISTS': '节点组中已存在此任务 ID',
+  'error.REVISION_CONFLICT': '任务已被他人修改，请刷新页面后重试',
+  'error.TOO_MANY_RUNS': '此任务未结束的实例过多',
+  'error.IDEMPOTENCY_MISMATCH': '此幂等键已用于另一个请求',
+  'error.SEQUENCE_FORGOTTEN': '此请求的结果已不再保留，请查询任务以确认是否生效',
+  'error.CLIENT_UNKNOWN': '客户端会话已失效',
+  'error.SESSION_UNKNOWN': 'TaskTracker 会话已失效',
+  'error.STREAM_REPLACED': '此 TaskTracker 已建立新的连接',
+  'error.TASKTRACKER_UNKNOWN': '节点组中不存在此 TaskTracker',
+  'error.TASKTRACKER_OFFLINE': 'TaskTracker 已离线',
+  'error.IDENTITY_IN_USE': '此标识已被另一个 TaskTracker 占用',
+  'error.NOT_LEADER': '此 JobTracker 不是主节点，请重试',
+  'error.NO_LEADER': '集群当前无主节点，请稍后重试',
+  'error.NOT_INITIALIZED': '此 JobTracker 尚未加入集群',
+  'error.NO_JOBTRACKER': '无法连接任何 JobTracker',
+  'error.SHUTTING_DOWN': '此 JobTracker 正在关闭，请重试',
+  'error.DEADLINE_EXCEEDED': '请求超时，操作可能已生效',
+  'error.OUTCOME_UNKNOWN': '主节点发生切换，操作可能已生效',
+  'error.BUSY': '集群或节点组繁忙，请稍后重试',
+  'error.DISK_LOW': '有 JobTracker 的磁盘空间不足',
+  'error.SUBMIT_LIMITED': '提交过于频繁，已被限流',
+  'error.FAIL_STORE_FULL': '无法连接 JobTracker，且本地 FailStore 已满',
+  'error.MEMBERSHIP_BUSY': '另一项成员变更正在进行',
+  'error.NODE_BEHIND': '有 JobTracker 的日志尚未同步完成',
+  'error.MAJORITY_AT_RISK': '此变更会使集群失去多数派',
   'error.INTERNAL': 'Raftsman 内部错误',
+}
+
+/** @type {Record<string, string>} */
+const CRON_FIELDS = { second: '秒', minute: '分钟', hour: '小时', 'day of month': '日', month: '月', weekday: '星期', year: '年' }
+
+/** The valid values of each cron field, as the server lists them. @type {Record<string, string>} */
+const CRON_RANGES = {
+  '0 to 59': '0 到 59',
+  '0 to 23': '0 到 23',
+  '1 to 31, L, LW, L-3 or 15W': '1 到 31、L、LW、L-3 或 15W',
+  '1 to 12 or JAN to DEC': '1 到 12 或 JAN 到 DEC',
+  '1 (Sunday) to 7 or SUN to SAT, 6L or 6#3': '1（星期日）到 7、SUN 到 SAT、6L 或 6#3',
+  '0 (Sunday) to 7 (Sunday again) or SUN to SAT, 5L or 5#3': '0 到 7（0 和 7 均为星期日）、SUN 到 SAT、5L 或 5#3',
+  '1970 to 5000': '1970 到 5000',
+}
+
+/**
+ * The errors of the server's calendar module, which have no keys, and their translations. `{name}` matches any text. `{problem}` is a
+ * nested error, and `{field}` and `{range}` are looked up above. The first match wins, so longer forms come first.
+ * @type {[string, string][]}
+ */
+const CRON_ERRORS = [
+  ['{problem}; if this is a crontab line with its command, write {fix}', '{problem}；如果这是带命令的 crontab 行，请改为 {fix}'],
+
+  // The whole expression
+  ['is empty; write for example {fix}', '表达式不能为空，例如可写为 {fix}'],
+  ['has {count} field{plural}; write 5 (minute hour day-of-month month weekday), 6 (second first) or 7 (year last)', '表达式有 {count} 个字段；应为 5 个（分 时 日 月 星期）、6 个（开头加秒）或 7 个（末尾再加年）'],
+  ['has {count} bytes; at most {max} are allowed', '表达式长度为 {count} 字节，不能超过 {max} 字节'],
+  ['contains {text}; write it on one line', '表达式包含控制字符 {text}；请写在同一行'],
+  ["starts with a time zone; set the job's time zone instead", '表达式不能以时区开头；请在时区字段中设置'],
+  ['is @reboot, but a cluster does not reboot; submit a real time job instead', '集群不支持 @reboot；请改为提交实时任务'],
+  ['has the unknown alias {text}; the aliases are {aliases} and @every with an interval such as 90s', '未知的别名 {text}；可用的别名有 {aliases}，以及 @every 加间隔（如 90s）'],
+  ['has the invalid interval {text} after @every; write whole numbers with d, h, m or s, such as 90s or 1h30m', '@every 后的间隔 {text} 无效；请使用整数加单位 d、h、m 或 s，如 90s 或 1h30m'],
+  ['has an @every interval under 1s; the minimum is 1s', '@every 的间隔不能小于 1s'],
+  ['has an @every interval over ten years; the maximum is 3660d', '@every 的间隔不能超过 3660d（十年）'],
+  ['restricts both the day of month and the weekday; with 6 or 7 fields one of them must be ? or *', '不能同时指定日和星期；使用 6 或 7 个字段时，其中之一必须为 ? 或 *'],
+  ['restricts both the day of month and the weekday, one of them by */n, which some crons read as "and" and some as "or"; write a range such as 1-31/2 for "or"', '同时指定了日和星期，且其中之一使用了 */n，不同的 cron 实现会将其理解为“且”或“或”；如需“或”，请改用 1-31/2 这样的范围'],
+  ['restricts both the day of month by L-n and the weekday; one of them must be *', '日字段使用 L-n 时不能同时指定星期；其中之一必须为 *'],
+  ['{text} never fires after {time}; use a date that exists and is in the future', '{text} 在 {time} 之后不会触发；请使用确实存在且尚未过去的日期'],
+  ['cannot be parsed: {text}', '无法解析表达式：{text}'],
+
+  // Other syntaxes
+  ['has {count} expressions; submit a job for each', '包含 {count} 个表达式；请为每个表达式分别提交任务'],
+  [`is missing the @; write {fix} for Sunday, or {other} for systemd's weekly`, '缺少 @；每周日触发请写 {fix}，与 systemd 的 weekly 一致请写 {other}'],
+  ['is missing the @; write {fix}', '缺少 @；请改为 {fix}'],
+  ['is not a supported alias; write {fix}', '不支持此别名；请改为 {fix}'],
+  ['is an interval in an unsupported format; write {fix}', '不支持此间隔格式；请改为 {fix}'],
+  ['is a time of day; write {fix}', '这是时间而不是 Cron 表达式；请改为 {fix}'],
+  ["is in AWS EventBridge's dialect, which begins with the minute and ends with the year; write {fix}", '这是 AWS EventBridge 的写法（以分钟开头、以年结尾）；请改为 {fix}'],
+  ['has extra text starting at {text}; write {fix}', '从 {text} 起的内容是多余的；请改为 {fix}'],
+  ['has the weekday {text}, counted from 0 as in Spring; with seconds, weekdays count as in Quartz, where 1 is Sunday; write {fix}', '星期 {text} 采用了 Spring 从 0 开始的编号；带秒的表达式采用 Quartz 的编号，1 为星期日；请改为 {fix}'],
+  ['has the weekday {text} and no ?: write {fix}, or ? as day of month; cron and Spring count from 0 and mean {cron}, Quartz counts from 1 and means {quartz}', '星期 {text} 有歧义：cron 和 Spring 从 0 开始编号，表示 {cron}；Quartz 从 1 开始编号，表示 {quartz}。请改为 {fix}，或将日字段设为 ?'],
+  ['is a crontab file; submit a job for each entry, and for the first write {fix}', '这是 crontab 文件；请为每个条目分别提交任务，第一条应写为 {fix}'],
+  ['is a crontab line with a command, from {text} on; write {fix} and give the command as the payload', '这是带命令的 crontab 行（命令从 {text} 开始）；请改为 {fix}，并将命令填入任务数据'],
+  ["is in systemd's OnCalendar syntax; write a cron expression such as {fix}, see `raftsman help cron`", '这是 systemd 的 OnCalendar 语法；请改用 {fix} 这样的 Cron 表达式，详见 raftsman help cron'],
+  ["is in systemd's OnCalendar syntax; write {fix} with the time zone {zone}", '这是 systemd 的 OnCalendar 语法；请改为 {fix}，并将时区设为 {zone}'],
+  ["is in systemd's OnCalendar syntax; write {fix}", '这是 systemd 的 OnCalendar 语法；请改为 {fix}'],
+
+  // One field
+  ['{field} "{text}" {problem}', '{field}字段 "{text}" 有误：{problem}'],
+  ['has a ?, which may only stand alone as day of month or weekday; use *', '? 只能单独用于日或星期字段；请改用 *'],
+  ['has an empty list item; write {fix}', '列表中有空项；请改为 {fix}'],
+  ['has both L and LW; use a separate job for each', '不能同时使用 L 和 LW；请分别提交任务'],
+  ['is not L, LW or L-n with n from 0 to 30', '应为 L、LW 或 L-n（n 为 0 到 30）'],
+  ['has a W without one day from 1 to 31 before it, as in 15W or LW', 'W 前必须是 1 到 31 中的某一天或 L，如 15W 或 LW'],
+  ['has an L without a weekday; write 6 for Saturday or 6L for the last Saturday of the month', 'L 前缺少星期；星期六请写 6，每月最后一个星期六请写 6L'],
+  ['has a # without a number from 1 to 5 after it, as in FRI#3 for the third Friday', '# 后必须是 1 到 5 的数字，如 FRI#3 表示第三个星期五'],
+  ['has a * in a list; write only *', '列表中不能包含 *；请只写 *'],
+  ['ends before it begins; years do not wrap', '结束年份不能早于起始年份'],
+  ['has the step {text}; a step is 1 to {max} and restarts each {period}; for an interval of {interval} write @every {fix}', '步长 {text} 无效，应为 1 到 {max}；如需更长的固定间隔，请改为 @every {fix}'],
+  ['has the step {text}; a step is 1 to {max}', '步长 {text} 无效，应为 1 到 {max}'],
+  ['has 24, and the hours are 0 to 23; midnight is 0', '取值范围为 0 到 23，午夜请写 0'],
+  ["has {text}, which is Jenkins' hash syntax and is not supported; choose a value, {range}", '不支持 Jenkins 的哈希语法 {text}；可用的值为 {range}'],
+  ['has {text}, which is not {range}', '{text} 无效，可用的值为 {range}'],
+
+  // Time zones
+  ['{text} is not a known time zone; did you mean {fix}?', '未知的时区 {text}；是否应为 {fix}？'],
+  ['{text} is not a known time zone; give an IANA name such as Asia/Shanghai or UTC', '未知的时区 {text}；请使用 IANA 时区名称，如 Asia/Shanghai 或 UTC'],
+  ['{text} has no sign; write {fix}, or - for a zone behind UTC', '{text} 缺少正负号；请改为 {fix}，UTC 以西的时区请用 -'],
+  ['{text} is not an IANA time zone name; write {china} for China, {america} for America', '{text} 不是 IANA 时区名称；中国请用 {china}，美国请用 {america}'],
+  ['{text} is not an IANA time zone name; write {britain} for Britain, {bangladesh} for Bangladesh', '{text} 不是 IANA 时区名称；英国请用 {britain}，孟加拉国请用 {bangladesh}'],
+  ['{text} is not an IANA time zone name; write {india} for India, {ireland} for Ireland, {israel} for Israel', '{text} 不是 IANA 时区名称；印度请用 {india}，爱尔兰请用 {ireland}，以色列请用 {israel}'],
+  ['{text} is not an IANA time zone name; write {fix}', '{text} 不是 IANA 时区名称；请改为 {fix}'],
+  ['{text} is not a whole-hour offset; write {fix}', '{text} 不是整小时的偏移量；请改为 {fix}'],
+  ['{text} is not a supported offset; give an IANA name such as Asia/Shanghai', '不支持偏移量 {text}；请使用 IANA 时区名称，如 Asia/Shanghai'],
+]
+
+const PLACEHOLDER = /\{(\w+)\}/g
+
+const CRON_PATTERNS = CRON_ERRORS.map(([english, chinese]) => {
+  const escaped = english.replace(/[\\^$.*+?()[\]|]/g, '\\$&')
+  const source = escaped.replace(PLACEHOLDER, (_, name) => `(?<${name}>${name === 'field' ? Object.keys(CRON_FIELDS).join('|') : '.*?'})`)
+  return { pattern: new RegExp(`^${source}$`, 's'), chinese }
+})
+
+/** Translates an error about a cron expression or time zone, or returns undefined. @param {string} english @returns {string | undefined} */
+export function cronError(english) {
+  for (const { pattern, chinese } of CRON_PATTERNS) {
+    const match = pattern.exec(english)
+    if (!match) continue
+    const { problem = '', field = '', range = '', ...values } = match.groups ?? {}
+    Object.assign(values, { problem: problem && (cronError(problem) ?? problem), field: CRON_FIELDS[field], range: CRON_RANGES[range] ?? range })
+    return chinese.replace(PLACEHOLDER, (_, name) => values[name])
+  }
+  return undefined
 }

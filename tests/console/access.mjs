@@ -1,7 +1,7 @@
-// Who may do what: an admin makes tokens in the console, sees them and revokes them.
+// Tests the Access page: an admin creates, lists and revokes API tokens.
 import assert from 'node:assert/strict'
 import { closed } from './cluster.mjs'
-import { faultsOf, open, story, visit } from './reader.mjs'
+import { faultsOf, open, scenario, visit } from './browser.mjs'
 
 let started
 const cluster = () => (started ??= closed())
@@ -36,12 +36,12 @@ admin('a viewer gets a token that is shown once, and works until it is revoked',
   await click('New token')
   await page.waitForURL('**/access?new=1')
   await page.getByRole('textbox', { name: 'Name', exact: true }).fill('guest')
-  await page.getByLabel('Role').selectOption({ label: 'viewer: reads' })
-  await page.getByLabel('Lasts').fill('90d')
+  await page.getByLabel('Role').selectOption({ label: 'viewer: read-only' })
+  await page.getByLabel('Expires in').fill('90d')
   await isAccessible(page)
   await page.keyboard.press('Enter')
-  const card = page.getByRole('region', { name: 'The token of guest' })
-  await sees('it cannot be had again', card)
+  const card = page.getByRole('region', { name: 'Token for guest' })
+  await sees('will not be shown again', card)
   const secret = await card.locator('pre').innerText()
   assert.equal(await card.getByRole('button', { name: 'Copy' }).evaluate((button) => button === document.activeElement), true, 'Enter copies it')
   await page.context().grantPermissions(['clipboard-read', 'clipboard-write'])
@@ -52,7 +52,7 @@ admin('a viewer gets a token that is shown once, and works until it is revoked',
 
   const guest = await enter(asked, secret)
   try {
-    const why = 'guest has the role viewer; this needs one that is an admin’s.'
+    const why = 'This requires the admin role. guest has the viewer role.'
     const link = guest.page.getByRole('link', { name: 'Access' })
     assert.deepEqual([await link.getAttribute('aria-disabled'), await link.getAttribute('title')], ['true', why])
     await link.press('Enter')
@@ -66,9 +66,9 @@ admin('a viewer gets a token that is shown once, and works until it is revoked',
     assert.equal(await page.getByText(secret).count(), 0)
     await click('Revoke guest')
     await sees('Revoke guest?', page.getByRole('dialog'))
-    assert.equal(await page.getByRole('dialog').getByText('yourself').count(), 0)
+    assert.equal(await page.getByRole('dialog').getByText('You are logged in').count(), 0)
     await agree('Revoke')
-    await sees('guest is revoked.')
+    await sees('guest was revoked.')
     await rowOf(page, 'guest').waitFor({ state: 'detached' })
     await guest.page.getByLabel('Token').waitFor()
   } finally {
@@ -78,13 +78,13 @@ admin('a viewer gets a token that is shown once, and works until it is revoked',
 
 admin('who would revoke his own token is warned', async ({ page, click, sees }, { call }) => {
   await click('Revoke first')
-  await sees('the one that you use here yourself', page.getByRole('dialog'))
-  await click('Leave it')
+  await sees('You are logged in with this token', page.getByRole('dialog'))
+  await click('Cancel')
   await call('POST', '/v1/access/tokens', { name: 'first', role: 'ADMIN' })
   await rowOf(page, 'first').nth(1).waitFor()
   await click('Revoke first')
   await sees('one of 2 tokens', page.getByRole('dialog'))
-  await click('Leave it')
+  await click('Cancel')
 })
 
 admin('a token is for what it names, and marked when it has expired', async ({ page, click, sees }, { call }) => {
@@ -95,12 +95,12 @@ admin('a token is for what it names, and marked when it has expired', async ({ p
   await page.getByLabel('Role').selectOption('SUBMITTER')
   await page.getByLabel('Node groups').fill('trade\nship')
   await page.getByLabel('Kinds').fill('order.ship\n')
-  await page.getByLabel('Lasts').fill('soon')
-  await click('Make it')
-  await page.locator('.field.wrong', { hasText: 'Lasts' }).waitFor()
-  await page.getByLabel('Lasts').fill('')
-  await click('Make it')
-  await sees('it cannot be had again')
+  await page.getByLabel('Expires in').fill('soon')
+  await click('Create token')
+  await page.locator('.field.wrong', { hasText: 'Expires in' }).waitFor()
+  await page.getByLabel('Expires in').fill('')
+  await click('Create token')
+  await sees('will not be shown again')
   const made = (await call('GET', '/v1/access/tokens')).tokens.find((token) => token.name === 'shop')
   assert.deepEqual([made.role, made.node_groups, made.kinds, made.created_by, made.expire_time], ['SUBMITTER', ['trade', 'ship'], ['order.ship'], 'first', undefined])
   const shown = await rowOf(page, 'shop').innerText()
@@ -119,20 +119,20 @@ admin('whose secret was lost on its way is told so', async ({ page, click, sees 
   })
   await click('New token')
   await page.getByRole('textbox', { name: 'Name', exact: true }).fill('unheard')
-  await click('Make it')
-  await sees('The token of unheard is made, but the answer with it was lost')
+  await click('Create token')
+  await sees('The token for unheard was created, but the response was lost')
   await rowOf(page, 'unheard').waitFor()
   assert.deepEqual([lost, await rowOf(page, 'unheard').count()], [2, 1], 'it is made once')
 })
 
-story('where nobody is asked who he is, the page tells how to turn it on, and makes tokens', async ({ page, click, sees }) => {
-  await sees('This cluster asks nobody who he is.')
+scenario('where nobody is asked who he is, the page tells how to turn it on, and makes tokens', async ({ page, click, sees }) => {
+  await sees('Authentication is disabled.')
   await sees('auth.mode = "token"')
   await click('New token')
   await page.getByRole('textbox', { name: 'Name', exact: true }).fill('early')
-  await click('Make it')
-  await sees('it cannot be had again')
+  await click('Create token')
+  await sees('will not be shown again')
   await click('Revoke early')
   await click('Revoke', page.getByRole('dialog'))
-  await sees('early is revoked.')
+  await sees('early was revoked.')
 }, { at: '/access' })

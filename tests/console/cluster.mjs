@@ -1,4 +1,5 @@
-// Clusters for the tests: one that `raftsman dev --demo` fills, and one of three processes, each of which can be killed.
+// Starts the clusters for the tests: the shared demo cluster, three separate processes that can be killed, a cluster that
+// can grow, and one that requires a token.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -57,7 +58,7 @@ export const api = (base, token) => async (method, path, body) => {
 /** Three JobTrackers and a TaskTracker in one process, with something on every page. */
 export async function demoCluster() {
   const dev = start('dev', ['dev', '--nodes', '3', '--demo', '--port', '0'])
-  const url = await until('the demo runs', () => dev.text().includes('Ctrl-C ends it') && dev.text().match(/Console +(http:\S+?)\/?\n/)?.[1])
+  const url = await until('the demo runs', () => dev.text().includes('Press Ctrl-C to stop') && dev.text().match(/Console +(http:\S+?)\/?\n/)?.[1])
   return { url, call: api(url) }
 }
 

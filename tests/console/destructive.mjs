@@ -1,11 +1,11 @@
 // Buttons that delete or rerun: each changes only the objects that it names, names them first, and is harmless when repeated.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { SHOTS, faultsOf, story, submit } from './reader.mjs'
+import { SHOTS, faultsOf, scenario, submit } from './browser.mjs'
 import { until } from './until.mjs'
 
 const YEARLY = { cron: { expression: '0 0 2 1 1 ?' } }
-const bar = (page) => page.getByRole('region', { name: 'What is selected' })
+const bar = (page) => page.getByRole('region', { name: 'Bulk actions' })
 const tab = (page, name) => page.getByRole('navigation', { name: 'Queues' }).getByRole('link', { name })
 const runsOf = async (call, id) => (await call('GET', `/v1/jobs/${id}/runs`)).runs
 
@@ -17,10 +17,10 @@ async function cronWithDeadRun(call, name) {
   return { ...job, run: dead.run_id }
 }
 
-story('a selection clears when the tab, a filter or the page changes', async ({ page, click }, call) => {
+scenario('a selection clears when the tab, a filter or the page changes', async ({ page, click }, call) => {
   await call('POST', '/v1/jobs/batch', { jobs: Array.from({ length: 51 }, (_, i) => ({ task_id: `viewed-${i}`, node_group: 'default', kind: 'sh', ...YEARLY })) })
   await page.goto('/jobs?queue=CRON&task=viewed-')
-  const changes = [() => click(tab(page, 'Dead')), () => click('Next'), () => page.getByLabel('Node group').selectOption('default')]
+  const changes = [() => click(tab(page, 'Dead')), () => click('Next page'), () => page.getByLabel('Node group').selectOption('default')]
   for (const change of changes) {
     await page.locator('tbody tr').nth(49).waitFor()
     await until('a row is selected', () => page.locator('tbody input').first().check().then(() => bar(page).count()))
@@ -32,19 +32,19 @@ story('a selection clears when the tab, a filter or the page changes', async ({ 
   }
 })
 
-story('a late response to "Select all that match" selects nothing in another view', async ({ page, click }, call) => {
+scenario('a late response to "Select all matching" selects nothing in another view', async ({ page, click }, call) => {
   await call('POST', '/v1/jobs/batch', { jobs: Array.from({ length: 51 }, (_, i) => ({ task_id: `late-${i}`, node_group: 'default', kind: 'sh', ...YEARLY })) })
   const held = new Promise((resume) => page.route('**/v1/jobs/select', resume))
   await page.goto('/jobs?queue=CRON&task=late-')
   await page.getByLabel('Select all on this page').check()
-  await click(page.getByRole('button', { name: /^Select all that match/ }))
+  await click(page.getByRole('button', { name: /^Select all matching/ }))
   await click(tab(page, 'All'))
   await Promise.all([page.waitForEvent('requestfinished', (request) => request.url().endsWith('/select')), (await held).continue()])
   await until('one row is selected', () => page.locator('tbody input').first().check().then(() => bar(page).count()))
   assert.equal(await bar(page).locator('strong').innerText(), '1 selected')
 })
 
-story('no tab of runs offers to delete their jobs', async ({ page }, call) => {
+scenario('no tab of runs offers to delete their jobs', async ({ page }, call) => {
   const { task } = await cronWithDeadRun(call, 'undeletable')
   await submit(call, task, { node_group: 'nobody-works-here' })
   const running = await submit(call, task, { payload: 'sleep 600' })
@@ -57,7 +57,7 @@ story('no tab of runs offers to delete their jobs', async ({ page }, call) => {
   await call('POST', `/v1/jobs/${running.id}/cancel`, {})
 })
 
-story('a bulk dialog names its targets and the consequence, and changes only those targets', async ({ page, click, agree, sees }, call) => {
+scenario('a bulk dialog names its targets and the consequence, and changes only those targets', async ({ page, click, agree, sees }, call) => {
   const [doomed, spared] = [await submit(call, 'named', YEARLY), await submit(call, 'named', YEARLY)]
   await page.goto('/jobs?queue=CRON&task=named-')
   await page.getByLabel(`Select ${doomed.id}`, { exact: true }).check()
@@ -73,27 +73,27 @@ story('a bulk dialog names its targets and the consequence, and changes only tho
   assert.deepEqual((await call('GET', '/v1/jobs?task_id_prefix=named-')).jobs.map((job) => job.job_id), [spared.id])
 })
 
-story('a dialog warns when selected runs stand for their whole jobs, and counts the targets that it does not list', async ({ page, click, sees }, call) => {
+scenario('a dialog warns when selected runs stand for their whole jobs, and counts the targets that it does not list', async ({ page, click, sees }, call) => {
   await call('POST', '/v1/jobs/batch', { jobs: Array.from({ length: 53 }, (_, i) => ({ task_id: `whole-${i}`, node_group: 'nobody-works-here', kind: 'sh' })) })
   await page.goto('/jobs?queue=READY&task=whole-&rows=100')
   await page.getByLabel('Select all on this page').check()
-  await click('Cancel the job', bar(page))
+  await click('Cancel job', bar(page))
   for (const text of ['This applies to the whole jobs', 'whole-49', 'And 3 more']) await sees(text, page.getByRole('dialog'))
   await page.screenshot({ path: join(SHOTS, 'bulk dialog.png') })
 })
 
-story('a double click, or a second click during a slow request, retries a run once', async ({ page }, call) => {
+scenario('a double click, or a second click during a slow request, retries a run once', async ({ page }, call) => {
   const { id, run } = await cronWithDeadRun(call, 'clicked-twice')
   const held = []
   await page.route('**/retry', (route) => held.push(route))
   await page.goto(`/jobs/${id}?open=${run}`)
-  const retry = page.locator('.run .inside').getByRole('button', { name: 'Retry' })
+  const retry = page.locator('.run .run-details').getByRole('button', { name: 'Retry' })
   await retry.click()
   await retry.click()
-  await page.locator('.notes .busy').first().waitFor()
+  await page.locator('.toasts .busy').first().waitFor()
   assert.equal(held.length, 1)
   await held[0].continue()
-  await page.locator('.notes .good').waitFor()
+  await page.locator('.toasts .good').waitFor()
   // A fast server has responded before the second half of a double click arrives.
   await retry.dispatchEvent('click', { detail: 2 })
   await until('the page shows the retry', async () => (await page.locator('.run').count()) === 2)
@@ -101,20 +101,20 @@ story('a double click, or a second click during a slow request, retries a run on
   assert.equal(held.length, 1)
 })
 
-story('retrying all dead letters lists them first, and leaves later ones alone', async ({ page, click, agree, sees }) => {
+scenario('retrying all dead letters lists them first, and leaves later ones alone', async ({ page, click, agree, sees }) => {
   const letter = (run_id) => ({ state: 'DEAD', feedback: { run_id, job_id: run_id.split('/')[0], task_id: `letter-of-${run_id}`, state: 'SUCCEEDED' } })
   const letters = [letter('1.0/0'), letter('2.0/0')]
   await page.route('**/v1/feedback/lost?*', (route) => route.fulfill({ json: { feedback: letters } }))
   await page.route('**/v1/feedback/lost/retry', (route) => route.fulfill({ json: { moved: 2 } }))
   await page.goto('/feedback?group=lost')
-  await click('Tell all dead letters again')
+  await click('Retry all dead letters')
   await sees('letter-of-2.0/0', page.getByRole('dialog'))
   letters.push(letter('3.0/0'))
-  const [request] = await Promise.all([page.waitForRequest('**/retry'), agree('Tell again')])
+  const [request] = await Promise.all([page.waitForRequest('**/retry'), agree('Retry')])
   assert.deepEqual(request.postDataJSON(), { selection: { runs: { run_ids: ['1.0/0', '2.0/0'] } } })
 })
 
-story('dismissing a dead run keeps its cron job and its history', async ({ page, click, agree, sees }, call) => {
+scenario('dismissing a dead run keeps its cron job and its history', async ({ page, click, agree, sees }, call) => {
   const { id, task, run } = await cronWithDeadRun(call, 'dismissed')
   await page.goto(`/jobs?queue=DEAD&task=${task}`)
   await page.getByLabel(`Select ${run}`, { exact: true }).check()
@@ -122,23 +122,23 @@ story('dismissing a dead run keeps its cron job and its history', async ({ page,
   for (const text of [task, run, 'schedules and history are kept']) await sees(text, page.getByRole('dialog'))
   await agree('Dismiss')
   await sees('Dismiss: 1 of 1 done')
-  await sees('Nothing matches')
+  await sees('No matching results')
   assert.equal((await call('GET', `/v1/jobs/${id}`)).job.state, 'WAITING')
   await click(tab(page, 'Finished'))
   await sees('Dismissed', page.locator('tbody tr', { hasText: run }))
 })
 
-story('a run is dismissed on the page of its job', async ({ page, click, agree, sees }, call) => {
+scenario('a run is dismissed on the page of its job', async ({ page, click, agree, sees }, call) => {
   const { id, run } = await cronWithDeadRun(call, 'dismissed-alone')
   await page.goto(`/jobs/${id}?open=${run}`)
   await click('Dismiss')
   await agree('Dismiss')
-  await sees('is dismissed', page.locator('.notes .good'))
-  await sees('Dismissed', page.locator('.run .inside'))
+  await sees('was dismissed', page.locator('.toasts .good'))
+  await sees('Dismissed', page.locator('.run .run-details'))
   assert.equal(await page.getByRole('button', { name: 'Dismiss' }).count(), 0)
 })
 
-story('a retried run links to its retry, and a second bulk retry skips it', async ({ page, click, agree, sees }, call) => {
+scenario('a retried run links to its retry, and a second bulk retry skips it', async ({ page, click, agree, sees }, call) => {
   const { id, task, run } = await cronWithDeadRun(call, 'retried')
   await page.goto(`/jobs?queue=FINISHED&task=${task}`)
   for (const done of [1, 0]) {
@@ -153,6 +153,6 @@ story('a retried run links to its retry, and a second bulk retry skips it', asyn
   const retry = runs.find((one) => one !== run)
   await sees(`Retried by ${retry}`, page.locator('tbody'))
   await page.goto(`/jobs/${id}?open=${run}`)
-  await click(retry, page.locator('.run .inside'))
+  await click(retry, page.locator('.run .run-details'))
   await page.waitForURL((url) => url.searchParams.get('open') === retry)
 })

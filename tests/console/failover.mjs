@@ -1,8 +1,8 @@
-// JobTrackers die while somebody looks at the console.
+// Kills JobTrackers while the console is open.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { leaderOf, processes } from './cluster.mjs'
-import { open } from './reader.mjs'
+import { open } from './browser.mjs'
 import { until } from './until.mjs'
 
 /** How long a leader may be dead before the page says so. */
@@ -32,16 +32,16 @@ test('an act on many goes on though the leader dies and the page is loaded again
     }))
     await page.goto('/jobs?queue=WAITING')
     await page.getByLabel('Select all on this page').check()
-    await click(page.getByRole('button', { name: /^Select all that match/ }))
+    await click(page.getByRole('button', { name: /^Select all matching/ }))
     await sees('10,000 selected')
     // What comes now is not meant.
     await mine.call('POST', '/v1/jobs', { ...jobs[0], task_id: 'later' })
-    await click('Cancel the job', page.getByRole('region', { name: 'What is selected' }))
-    await sees('Cancel the job? Jobs: 10,000')
-    await agree('Cancel the job')
+    await click('Cancel job', page.getByRole('region', { name: 'Bulk actions' }))
+    await sees('Cancel job (10,000 selected)?')
+    await agree('Cancel job')
     await killed
     await page.goto('/groups')
-    await sees('Cancel the job: 10,000 of 10,000 done', page.getByRole('region', { name: 'Progress' }))
+    await sees('Cancel job: 10,000 of 10,000 done', page.getByRole('region', { name: 'Progress' }))
     const { total } = await mine.call('GET', '/v1/jobs/counts?node_group=many')
     assert.deepEqual([total.cancelled, total.waiting], [MANY, 1])
     assert.deepEqual(reader.faults, [])
@@ -64,14 +64,14 @@ test('the leader dies, then the JobTracker of the page: it says so, loses no cli
   const { page, click } = reader
   try {
     await page.goto('/jobs/new')
-    await page.locator('.leader.led', { hasText: leader }).waitFor()
+    await page.locator('.leader.has-leader', { hasText: leader }).waitFor()
     await page.getByLabel('Kind').fill('sh')
     await page.getByLabel('Payload').fill('echo survived')
     // Both are seen by the page itself, whose clock does not wait for this test.
     await page.evaluate(() => {
       const seen = (window.seen = {})
       new MutationObserver(() => {
-        if (document.querySelector('.weather.leaderless, .leader.leaderless')) seen.told ??= performance.now()
+        if (document.querySelector('.outage.leaderless, .leader.leaderless')) seen.told ??= performance.now()
       }).observe(document.body, { subtree: true, childList: true, attributes: true })
     })
     const killed = await page.evaluate(() => performance.now())
@@ -79,7 +79,7 @@ test('the leader dies, then the JobTracker of the page: it says so, loses no cli
     await click('Submit')
     await page.waitForURL(/\/jobs\/\d+\.\d+$/)
     await page.getByRole('log').getByText('survived').first().waitFor()
-    await page.locator('.leader.led').filter({ hasNotText: leader }).waitFor()
+    await page.locator('.leader.has-leader').filter({ hasNotText: leader }).waitFor()
     const told = await page.evaluate(() => window.seen.told)
     assert.ok(told - killed < TOLD_WITHIN_MS, `told after ${Math.round(told - killed)} ms`)
     const { jobs } = await mine.call('GET', '/v1/jobs?node_group=default')
@@ -90,7 +90,7 @@ test('the leader dies, then the JobTracker of the page: it says so, loses no cli
     await page.goto('/jobs?queue=FINISHED&group=default')
     await page.locator('tbody a.row').first().waitFor()
     await mine.process.stop('SIGKILL')
-    await page.getByRole('alert').filter({ hasText: 'This JobTracker does not answer' }).first().waitFor()
+    await page.getByRole('alert').filter({ hasText: 'This JobTracker is unreachable' }).first().waitFor()
     await page.getByRole('link', { name: third.name, exact: true }).click()
     await page.waitForURL(`${third.url}/jobs?queue=FINISHED&group=default`)
     await page.locator('tbody a.row').first().waitFor()

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { closed, worker } from './cluster.mjs'
-import { open, shared, submit } from './reader.mjs'
+import { open, shared, submit } from './browser.mjs'
 import { until } from './until.mjs'
 
 /** Links to a job that another test has deleted. The page explains that, which is correct. */
@@ -60,7 +60,7 @@ async function crawl({ page, faults }, origin) {
       await settled()
       found.push(...(await links()))
     }
-    for (const text of await page.locator('.trouble, h1:text("There is no such page")').allInnerTexts()) problems.push(`${url}: ${text}`)
+    for (const text of await page.locator('.error-text, h1:text("Page not found")').allInnerTexts()) problems.push(`${url}: ${text}`)
     for (const link of found.filter((link) => !link.hash)) {
       const kind = link.origin === origin ? kindOf(link, new URL(page.url())) : 'another JobTracker'
       if (!queue.has(kind)) queue.set(kind, link)

@@ -1,7 +1,7 @@
-// Where the cluster wants to know who calls, the console asks for a token, and shows what that token is for.
+// Tests logging in to a cluster that requires a token, and the pages that a restricted token can see.
 import assert from 'node:assert/strict'
 import { closed, worker } from './cluster.mjs'
-import { visit } from './reader.mjs'
+import { visit } from './browser.mjs'
 
 let started
 const cluster = () => (started ??= closed())
@@ -17,7 +17,7 @@ atLogin('a closed cluster opens with a token, and closes again', async ({ page, 
   await sees('Log in')
   await page.getByLabel('Token').fill('rft_a_b')
   await click('Log in')
-  await sees('this is no token')
+  await sees('invalid token')
   await login(token)
   await page.getByRole('heading', { name: 'Jobs' }).waitFor()
   assert.equal(await page.evaluate(() => document.cookie), '', 'no script reads it')
@@ -28,9 +28,9 @@ atLogin('a closed cluster opens with a token, and closes again', async ({ page, 
   const submit = page.getByRole('button', { name: 'Submit' })
   assert.equal(await submit.getAttribute('aria-disabled'), 'true')
   await submit.dispatchEvent('click')
-  await sees('guest has the role viewer; this needs one that may submit.')
+  await sees('This requires a role that can submit jobs. guest has the viewer role.')
   const audit = page.getByRole('link', { name: 'Audit' })
-  assert.equal(await audit.getAttribute('title'), 'guest has the role viewer; this needs one that is an operator’s.')
+  assert.equal(await audit.getAttribute('title'), 'This requires the operator or admin role. guest has the viewer role.')
 })
 
 atLogin('the login page reports no outage, and sends no requests that would be rejected', async ({ page, login }, { call }) => {
@@ -43,7 +43,7 @@ atLogin('the login page reports no outage, and sends no requests that would be r
         streams.push(this)
       }
     }
-    new MutationObserver(() => (window.outage ||= Boolean(document.querySelector('.weather.unreachable')))).observe(document, { childList: true, subtree: true })
+    new MutationObserver(() => (window.outage ||= Boolean(document.querySelector('.outage.unreachable')))).observe(document, { childList: true, subtree: true })
   })
   const isQuiet = async () => {
     await page.getByLabel('Token').waitFor()
@@ -51,7 +51,7 @@ atLogin('the login page reports no outage, and sends no requests that would be r
     const opened = await page.evaluate(() => streams.length)
     await page.clock.runFor(10_000)
     assert.equal(await page.evaluate(() => streams.length), opened)
-    assert.equal(await page.getByText('does not answer').count(), 0)
+    assert.equal(await page.getByText('is unreachable').count(), 0)
   }
   await page.reload()
   await isQuiet()
@@ -63,8 +63,8 @@ atLogin('the login page reports no outage, and sends no requests that would be r
 })
 
 /** What each page of a node group shows, by its name in the menu. */
-const OF_ONE = { Overview: 'of-trade', Jobs: 'of-trade', 'Node groups': 'Pause trade', TaskTrackers: 'w-trade', 'Job log': 'of-trade', Monitoring: /No minute is over yet|How runs ended/, Feedback: 'Not heard by trade' }
-const OF_ALL = { Alarms: '/alarms', Audit: '/audit', Cluster: '/cluster' }
+const OF_ONE = { Overview: 'of-trade', Jobs: 'of-trade', 'Node groups': 'Pause trade', TaskTrackers: 'w-trade', 'Job log': 'of-trade', Monitoring: /No data yet|Finished runs by state/, Feedback: 'Unacknowledged feedback for trade' }
+const OF_ALL = { Alarms: '/alarms', 'Audit log': '/audit', Cluster: '/cluster' }
 
 /** A token for these node groups, in a cluster that has work for others too; and all that the page is refused from then on. */
 async function team({ page, login }, { call }, name, node_groups) {
@@ -97,7 +97,7 @@ atLogin("a team's token opens each page for its node group, and tells why the ot
   await click('Submit')
   await page.waitForURL(/\/jobs\/\d+\.\d+$/)
   await page.getByRole('log').getByText('for the team').first().waitFor()
-  const why = 'The token team is for trade alone; this is about the whole cluster.'
+  const why = 'This requires cluster-wide access. The token team is restricted to trade.'
   for (const [name, at] of Object.entries(OF_ALL)) {
     const link = menu.getByRole('link', { name })
     assert.deepEqual([await link.getAttribute('aria-disabled'), await link.getAttribute('title')], ['true', why])
@@ -127,7 +127,7 @@ atLogin('who has a token for two node groups sees the one that he chose last', a
   await click('Node groups')
   await page.getByRole('button', { name: 'Pause ship' }).waitFor()
   await page.goto('/jobs?group=other')
-  await sees('The token two teams is for ship, trade alone, not for other.')
+  await sees('The token two teams is restricted to ship, trade and cannot access other.')
   await click('trade', page.locator('main'))
   await sees('of-trade', rows)
   assert.deepEqual(refused, [])

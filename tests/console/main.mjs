@@ -1,16 +1,17 @@
-// The console in a real browser, against real clusters. `make test-console` runs this.
+// Runs the console tests in a real browser against real clusters. `make test-console` starts this file.
 import { after, test } from 'node:test'
 import { stopAll } from './cluster.mjs'
-import { closeBrowser } from './reader.mjs'
+import { closeBrowser } from './browser.mjs'
 
 after(async () => {
   await closeBrowser()
   await stopAll()
 })
 
-// The words behind it choose among these.
-const PARTS = ['demo', 'stories', 'failover', 'behaviours', 'floor', 'login', 'access', 'faithful', 'kept', 'pages', 'proxy', 'acts', 'destructive', 'links']
+// Command-line arguments select among these parts.
+const PARTS = ['demo', 'common-tasks', 'failover', 'general', 'feature-parity', 'login', 'access', 'data-fidelity', 'counts-and-drafts', 'pages',
+  'proxy', 'operations', 'destructive', 'links', 'translations']
 for (const part of PARTS.filter((part) => process.argv.length < 3 || process.argv.includes(part))) {
-  // Left to itself, a part that cannot be loaded takes the later ones along, and no test has failed.
+  // Without this handler, a part that fails to load would silently skip the later parts, and no test would fail.
   await import(`./${part}.mjs`).catch((error) => void test(`${part} can be loaded`, () => Promise.reject(error)))
 }

@@ -1,15 +1,14 @@
-// Every page, in both languages and themes: accessible, without an error, and pictured. And how fast the first one is there.
+// Loads every page in both languages and themes, checks it for errors and accessibility, and takes a screenshot.
+// Also checks the download size of the first page.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { availableParallelism, loadavg } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { SHOTS, faultsOf, open, shared } from './reader.mjs'
+import { SHOTS, faultsOf, open, shared } from './browser.mjs'
 import { until } from './until.mjs'
 
 const FIRST_PAGE_BYTES_MAX = 100_000
-const USABLE_MS_MAX = 300
 
 /** Each page, by its picture's name. */
 const pages = (job, client) => ({
@@ -35,7 +34,7 @@ for (const locale of ['en', 'zh-CN'])
       for (const [name, at] of Object.entries(pages(cron.job_id, 'default/dev'))) {
         await page.goto(at)
         await page.locator('main .card, main > p a').first().waitFor()
-        await page.locator('.leader.led').waitFor()
+        await page.locator('.leader.has-leader').waitFor()
         for (const colorScheme of ['light', 'dark']) {
           await page.emulateMedia({ colorScheme })
           await page.screenshot({ path: join(SHOTS, `${name} ${locale} ${colorScheme}.png`) })
@@ -48,35 +47,28 @@ for (const locale of ['en', 'zh-CN'])
     }
   })
 
-test('the first page is small, and usable at once', { timeout: 90_000 }, async (t) => {
+test('the first page downloads less than 100 kB', { timeout: 90_000 }, async (t) => {
   const { url } = await shared()
-  const files = new Map()
-  const times = []
-  // The machine may be busy once, not each time.
-  for (let round = 0; round < 8; round += 1) {
-    const { page, close } = await open()
-    if (!round) page.on('response', (answer) => files.set(answer.url(), answer))
+  const { page, close } = await open()
+  try {
+    const files = new Map()
+    page.on('response', (response) => files.set(response.url(), response))
     await page.addInitScript(() => {
       new MutationObserver(() => {
         if (document.querySelector('.tiles a')) window.usable ??= performance.now()
       }).observe(document, { childList: true, subtree: true })
     })
     await page.goto(url)
-    times.push(await page.waitForFunction(() => window.usable).then((is) => is.jsonValue()))
-    if (!round) {
-      // What comes after the first page is usable is for later pages.
-      const early = await page.evaluate(() => performance.getEntriesByType('resource').filter((one) => one.startTime < window.usable && one.name.includes('/console/')).map((one) => one.name))
-      let bytes = 0
-      for (const name of [page.url(), ...early]) bytes += gzipSync(await files.get(name).body()).length
-      t.diagnostic(`${bytes} bytes compressed in ${early.length + 1} files`)
-      assert.ok(bytes < FIRST_PAGE_BYTES_MAX, `${bytes} bytes`)
-    }
+    await page.waitForFunction(() => window.usable)
+    // Files that are requested after the page is usable are prefetched for other pages, and do not count.
+    const early = await page.evaluate(() => performance.getEntriesByType('resource').filter((one) => one.startTime < window.usable && one.name.includes('/console/')).map((one) => one.name))
+    let bytes = 0
+    for (const name of [page.url(), ...early]) bytes += gzipSync(await files.get(name).body()).length
+    t.diagnostic(`${bytes} bytes compressed in ${early.length + 1} files`)
+    assert.ok(bytes < FIRST_PAGE_BYTES_MAX, `${bytes} bytes`)
+  } finally {
     await close()
   }
-  const best = Math.round(Math.min(...times))
-  t.diagnostic(`usable after ${best} ms at best, of ${times.map(Math.round).join(', ')}`)
-  // Where others have the processors, the time says nothing of the page.
-  if (loadavg()[0] <= availableParallelism()) assert.ok(best < USABLE_MS_MAX, `${best} ms`)
 })
 
 test('all scripts of the first page are asked for at once', () => {

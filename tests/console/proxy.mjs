@@ -1,9 +1,9 @@
-// The console behind a proxy that adds a prefix to its paths, and responds with 502 while the JobTracker is down.
+// Tests the console behind a proxy that adds a path prefix and responds with 502 while the JobTracker is down.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, request } from 'node:http'
 import { pipeline } from 'node:stream'
-import { shared, submit, visit } from './reader.mjs'
+import { shared, submit, visit } from './browser.mjs'
 import { until } from './until.mjs'
 
 const PREFIX = '/tools/scheduler'
@@ -47,7 +47,7 @@ visit('under a path prefix no link, call or stream leaves it', behindProxy, asyn
   const followed = page.waitForResponse((answer) => answer.url().startsWith(`${root}/v1/`) && answer.url().includes('/tail'))
   await page.goto(`${root}/jobs/${id}`)
   await heading(task)
-  await page.locator('.leader.led').waitFor()
+  await page.locator('.leader.has-leader').waitFor()
   assert.deepEqual((await links()).filter((link) => !link.startsWith(`${root}/`)), [])
   const first = await icon()
   assert.equal((await followed).status(), 200)
@@ -84,10 +84,10 @@ visit('after 502s from the proxy the live log reconnects, and a click is applied
   const failed = beginOutage()
   await click('Run now')
   await until('the stream and the click got a 502', () => ['/tail', '/trigger'].every((end) => failed.some((path) => path.endsWith(end))))
-  await sees('This JobTracker does not answer', page.locator('main'))
+  await sees('This JobTracker is unreachable', page.locator('main'))
   assert.equal(await page.getByText('<html>').count(), 0)
   endOutage()
   await sees('back at 42', page.getByRole('log'))
-  await page.locator('.weather').waitFor({ state: 'detached' })
+  await page.locator('.outage').waitFor({ state: 'detached' })
   assert.equal((await call('GET', `/v1/jobs/${id}/runs`)).runs.length, 1)
 })

@@ -1,4 +1,4 @@
-// Waits for things, never for times: asks again until the answer is yes.
+// Polls until a condition holds, so that tests never sleep for a fixed time.
 import { setTimeout as pause } from 'node:timers/promises'
 
 const PATIENCE_MS = 60_000

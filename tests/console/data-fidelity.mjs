@@ -1,7 +1,7 @@
-// What the console shows and copies is what there is.
+// Checks that the console shows, clones, edits and exports data exactly as it is stored.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { story, submit } from './reader.mjs'
+import { scenario, submit } from './browser.mjs'
 import { until } from './until.mjs'
 
 const COUNTED = { payload: 'seq 1 12; echo same; echo same; echo same' }
@@ -20,7 +20,7 @@ const reads = (page, lines) => until('the page has the lines', async () => {
   return true
 })
 
-story('the output of a job stands in the order in which it was written, each line as often as it was', async ({ page, click }, call) => {
+scenario('the output of a job stands in the order in which it was written, each line as often as it was', async ({ page, click }, call) => {
   const { id } = await ended(call, 'counted', COUNTED)
   await page.goto(`/jobs/${id}`)
   await reads(page, WRITTEN)
@@ -38,7 +38,7 @@ const streamed = (page, messages) => page.route('**/logs/tail', async (route) =>
 /** The lines of a job's code, the oldest first. */
 const linesOf = async (call, id) => (await call('GET', `/v1/logs?filter.job_id=${id}&filter.types=BIZ&newest_first=true`)).entries.reverse()
 
-story('lines that the stream brings again are shown once, and new ones beside them', async ({ page }, call) => {
+scenario('lines that the stream brings again are shown once, and new ones beside them', async ({ page }, call) => {
   const { id } = await ended(call, 'overlaps', COUNTED)
   const lines = await linesOf(call, id)
   let streams = 0
@@ -49,7 +49,7 @@ story('lines that the stream brings again are shown once, and new ones beside th
   await reads(page, [...WRITTEN, 'same'])
 })
 
-story('a line that has a number is told from its equals by that', async ({ page }, call) => {
+scenario('a line that has a number is told from its equals by that', async ({ page }, call) => {
   const { id } = await ended(call, 'numbered', COUNTED)
   const lines = (await linesOf(call, id)).map((line, i) => ({ ...line, line_number: i + 1 }))
   const last = lines.pop()
@@ -59,7 +59,7 @@ story('a line that has a number is told from its equals by that', async ({ page 
   await reads(page, WRITTEN)
 })
 
-story('who chooses another filter sees no line of the one before', async ({ page, sees }, call) => {
+scenario('who chooses another filter sees no line of the one before', async ({ page, sees }, call) => {
   const [slow, next] = [await ended(call, 'slow', { payload: 'echo came late' }), await ended(call, 'next', { payload: 'echo was meant' })]
   const isSlow = (url) => String(url).includes('/v1/logs?') && String(url).includes(slow.task)
   let release
@@ -67,7 +67,7 @@ story('who chooses another filter sees no line of the one before', async ({ page
   await page.route(isSlow, (route) => released.then(() => route.continue()))
   const answered = page.waitForResponse((answer) => isSlow(answer.url()))
   await page.goto(`/logs?follow=1&task=${slow.task}`)
-  await page.getByLabel('Task id', { exact: true }).fill(next.task)
+  await page.getByLabel('Task ID', { exact: true }).fill(next.task)
   await sees('was meant')
   release()
   await (await answered).finished()
@@ -83,15 +83,15 @@ const WHOLE = {
 }
 const specOf = async (call, id) => (await call('GET', `/v1/jobs/${id}`)).job.spec
 
-story('a copy has all that the job has', async ({ page, click, sees }, call) => {
+scenario('a copy has all that the job has', async ({ page, click, sees }, call) => {
   const payloads = { binary: '\xff\xfe\0', marked: '\xef\xbb\xbftext', digits: '{"b": 1.10, "1": 12345678901234567890}' }
   for (const [name, bytes] of Object.entries(payloads)) {
     const { id, task } = await submit(call, name, { ...WHOLE, payload_base64: btoa(bytes) })
     await page.goto(`/jobs/new?copy=${id}`)
     // These no answer has.
     await sees('Secret parameters are not copied')
-    if (name === 'binary') await sees('The payload is no text')
-    await page.getByLabel('Task id', { exact: true }).fill(`${task}-copy`)
+    if (name === 'binary') await sees('The payload is binary')
+    await page.getByLabel('Task ID', { exact: true }).fill(`${task}-copy`)
     await click('Submit')
     await page.getByRole('heading', { name: `${task}-copy`, level: 1 }).waitFor()
     // How a taken task id is met is chosen at each submit.
@@ -99,11 +99,11 @@ story('a copy has all that the job has', async ({ page, click, sees }, call) => 
   }
 })
 
-story('an edit changes what was edited, and nothing else', async ({ page, click }, call) => {
+scenario('an edit changes what was edited, and nothing else', async ({ page, click }, call) => {
   const { id } = await submit(call, 'retried-more', { ...WHOLE, payload_base64: btoa('\xff') })
   const before = await specOf(call, id)
   await page.goto(`/jobs/new?edit=${id}`)
-  await page.getByText('Retries, limits, parameters').click()
+  await page.getByText('Advanced settings').click()
   await page.getByLabel('Retries', { exact: true }).fill('5')
   const params = page.getByLabel('Parameters', { exact: true })
   await params.fill(`${(await params.inputValue()).replace('b=2', 'b=3')}\nmore=yes`)
@@ -118,7 +118,7 @@ async function exported({ page, click }) {
   return readFileSync(await file.path(), 'utf8').trimEnd().split('\n')
 }
 
-story('an exported job is written as the API tells it, digit by digit', async (reader, call) => {
+scenario('an exported job is written as the API tells it, digit by digit', async (reader, call) => {
   const payload = '{"id":12345678901234567890,"price":1.10,"of":"}{\\"]["}'
   const jobs = [await ended(call, 'exported', { kind: 'echo', payload }), await ended(call, 'exported', { kind: 'echo', payload: '}' })]
   await reader.page.goto('/jobs?task=exported')
@@ -132,7 +132,7 @@ story('an exported job is written as the API tells it, digit by digit', async (r
   for (const field of ['payload', 'result']) assert.ok(lines.some((line) => line.includes(`"${field}":${payload}`)), field)
 })
 
-story('an export of runs has their payloads, and reports jobs that were deleted meanwhile', async (reader, call) => {
+scenario('an export of runs has their payloads, and reports jobs that were deleted meanwhile', async (reader, call) => {
   const payload = "$& $' costs $1"
   const [kept, deleted] = [await ended(call, 'with-payload', { kind: 'echo', payload }), await ended(call, 'with-payload', { kind: 'echo' })]
   await reader.page.goto('/jobs?queue=FINISHED&task=with-payload')
@@ -142,29 +142,29 @@ story('an export of runs has their payloads, and reports jobs that were deleted 
   await reader.sees('was removed during the export: 1')
 })
 
-story('an export that has not all that match says so', async (reader, call) => {
+scenario('an export that has not all that match says so', async (reader, call) => {
   await submit(call, 'many-more')
   const page = JSON.stringify({ jobs: Array.from({ length: 50_001 }, (_, i) => ({ job_id: `${i}.0` })), next_page_token: 'more' })
   await reader.page.route(/\/v1\/jobs\?.*page_size=1000/, (route) => route.fulfill({ contentType: 'application/json', body: page }))
   await reader.page.goto('/jobs?task=many-more')
   assert.equal((await exported(reader)).length, 100_000)
-  await reader.sees('100,000 are in the file, which is the most at a time; more match.')
+  await reader.sees('Exported the maximum of 100,000 rows. More rows match the filter.')
 })
 
 // At 22:00 in Berlin on the day before the clocks go forward. In UTC the first due time would be tomorrow.
 const EVENING = '2090-03-25T22:00:00+01:00'
 const DAYS = { '2090-03-27T00:30:00+02:00': 'in 2 days', '2090-03-26T23:30:00+02:00': 'tomorrow', '2090-03-24T21:00:00+01:00': 'yesterday', '2090-03-23T23:00:00+01:00': '2 days ago' }
 
-story('"tomorrow" and "yesterday" are calendar days in the time zone of the browser', async ({ page }) => {
+scenario('"tomorrow" and "yesterday" are calendar days in the time zone of the browser', async ({ page }) => {
   const script = await page.locator('script[src]').evaluate((main) => new URL('format.js', main.src).href)
   const labels = await page.evaluate(async ([script, now, times]) => {
-    const { relative } = await import(script)
-    return times.map((time) => relative(Date.parse(time), Date.parse(now)))
+    const { relativeTime } = await import(script)
+    return times.map((time) => relativeTime(Date.parse(time), Date.parse(now)))
   }, [script, EVENING, Object.keys(DAYS)])
   assert.deepEqual(labels, Object.values(DAYS))
 }, { timezoneId: 'Europe/Berlin' })
 
-story('a filter that a tab does not show does not apply there', async ({ page, click }, call) => {
+scenario('a filter that a tab does not show does not apply there', async ({ page, click }, call) => {
   const { task } = await submit(call, 'unfiltered', { cron: { expression: '0 0 2 1 1 ?' } })
   await page.goto(`/jobs?queue=FINISHED&state=FAILED&type=REPEAT&task=${task}`)
   await click(page.getByRole('navigation', { name: 'Queues' }).getByRole('link', { name: 'Cron' }))
@@ -172,10 +172,10 @@ story('a filter that a tab does not show does not apply there', async ({ page, c
   await page.locator('.tabs [aria-current] .count', { hasText: /^1$/ }).waitFor()
 })
 
-story('collapsed filters show how many of them are active', async ({ page }) => {
+scenario('collapsed filters show how many of them are active', async ({ page }) => {
   for (const path of ['/jobs', '/logs']) {
     await page.goto(`${path}?tasktracker=nobody`)
-    await page.getByText('More (1 active)').click()
+    await page.getByText('More filters (1 active)').click()
     await page.getByLabel('TaskTracker', { exact: true }).waitFor({ state: 'hidden' })
   }
 })

@@ -1,7 +1,7 @@
-// Counts say what one finds behind them, lists name the clock that they mean, and what somebody typed is there until it is submitted.
+// Checks that counts match the lists that they link to, that lists name time zones, and that drafts survive until submitted.
 import assert from 'node:assert/strict'
 import { connect, createServer } from 'node:net'
-import { shared, story, submit } from './reader.mjs'
+import { shared, scenario, submit } from './browser.mjs'
 import { until } from './until.mjs'
 
 /** A queue of each sort, and what does not belong to any more. */
@@ -21,15 +21,15 @@ async function leadsToAsMany(page, link, number) {
   return Number(many)
 }
 
-story('each tile of the first page leads to as many rows as it says', async ({ page }, call) => {
+scenario('each tile of the first page leads to as many rows as it says', async ({ page }, call) => {
   await fill(call, 'tiles')
   const found = {}
-  for (const tile of ['Ready', 'Waiting', 'Scheduled', 'Repeated']) {
+  for (const tile of ['Ready', 'Waiting', 'Cron', 'Repeating']) {
     await page.goto('/?group=tiles')
     const link = page.locator('.tiles a', { hasText: tile })
     found[tile] = await leadsToAsMany(page, link, link.locator('strong'))
   }
-  assert.deepEqual(found, { Ready: 1, Waiting: 4, Scheduled: 3, Repeated: 1 })
+  assert.deepEqual(found, { Ready: 1, Waiting: 4, Cron: 3, Repeating: 1 })
   // What was deleted had been dead too.
   const { id } = await submit(call, 'gone', { payload: 'exit 1' })
   await until('it is dead', async () => (await call('GET', `/v1/jobs/${id}`)).job.state === 'DEAD')
@@ -40,10 +40,10 @@ story('each tile of the first page leads to as many rows as it says', async ({ p
   await leadsToAsMany(page, dead, dead.locator('strong'))
 })
 
-story('each tab of the jobs says how many rows it has, with the filters that hold', async ({ page }, call) => {
+scenario('each tab of the jobs says how many rows it has, with the filters that hold', async ({ page }, call) => {
   await fill(call, 'tabs')
   const tabs = page.getByRole('navigation', { name: 'Queues' })
-  for (const [filter, counts] of Object.entries({ '': { Waiting: 4, Ready: 1, Cron: 3, Repeat: 1, Suspended: 1 }, '&task=counted-held': { Cron: 1, Suspended: 1 } })) {
+  for (const [filter, counts] of Object.entries({ '': { Waiting: 4, Ready: 1, Cron: 3, Repeating: 1, Suspended: 1 }, '&task=counted-held': { Cron: 1, Suspended: 1 } })) {
     await page.goto(`/jobs?group=tabs${filter}`)
     for (const [name, many] of Object.entries(counts)) {
       const tab = tabs.getByRole('link', { name })
@@ -53,7 +53,7 @@ story('each tab of the jobs says how many rows it has, with the filters that hol
   }
 })
 
-story('of a long list a tab says how many rows it has at least', async ({ page }, call) => {
+scenario('of a long list a tab says how many rows it has at least', async ({ page }, call) => {
   const jobs = Array.from({ length: 120 }, (_, i) => ({ task_id: `long-${i}`, node_group: 'long', kind: 'sh', trigger_delay: '1h' }))
   await call('POST', '/v1/jobs/batch', { jobs })
   const tab = page.getByRole('navigation', { name: 'Queues' }).getByRole('link', { name: 'Waiting' })
@@ -63,18 +63,18 @@ story('of a long list a tab says how many rows it has at least', async ({ page }
   }
 })
 
-story('a list names the time zone of each cron, UTC too', async ({ page, sees }, call) => {
+scenario('a list names the time zone of each cron, UTC too', async ({ page, sees }, call) => {
   const { task } = await submit(call, 'zoned', { cron: { expression: '0 0 2 * * ?' } })
   await page.goto(`/jobs?queue=CRON&task=${task}`)
   await sees('UTC', page.locator('tbody tr', { hasText: task }))
 })
 
-story('the form says what a copy lacks as long as the copy is there', async ({ page, sees }, call) => {
+scenario('the form says what a copy lacks as long as the copy is there', async ({ page, sees }, call) => {
   const { id } = await submit(call, 'copied', { trigger_delay: '1h', payload_base64: btoa('\xff\xfe') })
   await page.goto(`/jobs/new?copy=${id}`)
   const form = page.locator('main form')
   await sees('Secret parameters are not copied', form)
-  await sees('The payload is no text', form)
+  await sees('The payload is binary', form)
 })
 
 const PAYLOAD = 'echo "typed: 50 % & 雨"'
@@ -88,14 +88,14 @@ async function type(page, node_group, payload = PAYLOAD) {
 
 const payloadOf = (page) => page.getByLabel('Payload').inputValue()
 
-story('what was typed is there after a reload, until it is submitted or given up', async ({ page, click, sees }) => {
+scenario('what was typed is there after a reload, until it is submitted or given up', async ({ page, click, sees }) => {
   await type(page, 'typed')
   await click('Cron')
   await page.getByLabel('Expression').fill('0 0 3 1 1 ?')
   await page.reload()
-  await sees('This is what you typed before.')
+  await sees('Your draft was restored.')
   assert.deepEqual([await payloadOf(page), await page.getByLabel('Expression').inputValue()], [PAYLOAD, '0 0 3 1 1 ?'])
-  await click('Start anew')
+  await click('Discard draft')
   assert.equal(await payloadOf(page), '')
   await type(page, 'typed')
   await click('Submit')
@@ -105,7 +105,7 @@ story('what was typed is there after a reload, until it is submitted or given up
   assert.equal(await payloadOf(page), '')
 }, { at: '/jobs/new' })
 
-story('a change that was typed is there after a reload, with what it does not touch', async ({ page, click }, call) => {
+scenario('a change that was typed is there after a reload, with what it does not touch', async ({ page, click }, call) => {
   const { id } = await submit(call, 'changed', { trigger_delay: '1h', priority: 7 })
   await page.goto(`/jobs/new?edit=${id}`)
   await page.getByLabel('Payload').fill(PAYLOAD)
@@ -142,20 +142,20 @@ async function mortal(url) {
   }
 }
 
-story('a job whose JobTracker dies before it answers is submitted at another, once', async ({ page, click, sees }, call) => {
+scenario('a job whose JobTracker dies before it answers is submitted at another, once', async ({ page, click, sees }, call) => {
   const mine = await mortal((await shared()).url)
   const isThere = async () => (await call('GET', '/v1/jobs?node_group=moved')).jobs.length
   try {
     await page.goto(`${mine.url}/jobs/new`)
     await type(page, 'moved')
-    await page.locator('.leader.led').waitFor()
+    await page.locator('.leader.has-leader').waitFor()
     const muted = mine.mutedBy('POST /v1/jobs ')
     await click('Submit')
     await muted
     await until('it is submitted', isThere)
     mine.die()
-    await click(page.locator('.others a').first())
-    await sees('This is what you typed before.')
+    await click(page.locator('.other-nodes a').first())
+    await sees('Your draft was restored.')
     assert.match(page.url(), /\/jobs\/new$/)
     assert.ok(!page.url().startsWith(mine.url))
     assert.equal(await payloadOf(page), PAYLOAD)
@@ -167,15 +167,15 @@ story('a job whose JobTracker dies before it answers is submitted at another, on
   }
 })
 
-story('a draft that is too long for an address says that it stays', async ({ page, click, sees }) => {
+scenario('a draft that is too long for an address says that it stays', async ({ page, click, sees }) => {
   const mine = await mortal((await shared()).url)
   try {
     await page.goto(`${mine.url}/jobs/new`)
     await type(page, 'long', 'x'.repeat(70_000))
-    await page.locator('.leader.led').waitFor()
+    await page.locator('.leader.has-leader').waitFor()
     mine.die()
-    await sees(`It stays in this tab, at ${new URL(mine.url).host}.`)
-    await click(page.locator('.others a').first())
+    await sees(`It remains in this tab at ${new URL(mine.url).host}.`)
+    await click(page.locator('.other-nodes a').first())
     await page.waitForURL((url) => !url.href.startsWith(mine.url))
     await page.getByLabel('Kind').waitFor()
     assert.equal(await payloadOf(page), '')
@@ -184,7 +184,7 @@ story('a draft that is too long for an address says that it stays', async ({ pag
   }
 })
 
-story('an address with a broken draft leaves the one that is kept as it is', async ({ page }) => {
+scenario('an address with a broken draft leaves the one that is kept as it is', async ({ page }) => {
   const once = { key: '0'.repeat(32), name: 'x' }
   await type(page, 'typed')
   for (const text of ['%E0%A4%A', '%7B', 'null', JSON.stringify({ once }), JSON.stringify({ typed: { kind: 7, other: 'x' }, once })]) {

@@ -1,12 +1,12 @@
-// What holds on every page: whoever knows one page knows them all.
+// Tests behaviour that all pages share: URLs, error messages, escaping, keyboard use, refresh, languages and themes.
 import assert from 'node:assert/strict'
-import { faultsOf, shared, story, submit, visit } from './reader.mjs'
+import { faultsOf, shared, scenario, submit, visit } from './browser.mjs'
 import { until } from './until.mjs'
 
-story('an address holds the whole view, through a reload, back and forward', async ({ page, click }) => {
+scenario('an address holds the whole view, through a reload, back and forward', async ({ page, click }) => {
   await page.getByRole('navigation', { name: 'Queues' }).getByRole('link', { name: 'Finished' }).click()
   await page.getByLabel('Node group').selectOption('default')
-  await page.getByLabel('Task id begins with').fill('demo-b')
+  await page.getByLabel('Task ID prefix').fill('demo-b')
   const rows = () => page.locator('tbody a.row').allInnerTexts()
   const found = await until('the filter holds', async () => (await rows()).length && (await rows()).every((row) => row === 'demo-broken') && rows())
   const view = page.url()
@@ -22,22 +22,22 @@ story('an address holds the whole view, through a reload, back and forward', asy
   await page.getByRole('heading', { name: 'Alarms', level: 1 }).waitFor()
 }, { at: '/jobs' })
 
-story('a refusal is told, with the field that is wrong, and what was typed stays', async ({ page, click, sees }, call) => {
+scenario('a refusal is told, with the field that is wrong, and what was typed stays', async ({ page, click, sees }, call) => {
   const { task } = await submit(call, 'taken', { trigger_delay: '1h' })
   await page.getByLabel('Kind').fill('sh')
-  await page.getByLabel('Task id', { exact: true }).fill(task)
+  await page.getByLabel('Task ID', { exact: true }).fill(task)
   await click('Submit')
-  await page.getByRole('alert').filter({ hasText: 'has this task id' }).waitFor()
-  await page.locator('.notes .bad').waitFor()
-  assert.equal(await page.getByLabel('Task id', { exact: true }).inputValue(), task)
+  await page.getByRole('alert').filter({ hasText: 'has the same task id' }).waitFor()
+  await page.locator('.toasts .bad').waitFor()
+  assert.equal(await page.getByLabel('Task ID', { exact: true }).inputValue(), task)
   await click('Cron')
   await page.getByLabel('Expression').fill('0 0 0 31 2')
-  await page.locator('#instants .trouble').waitFor()
+  await page.locator('#occurrences .error-text').waitFor()
   await click('Submit')
   await page.locator('.field.wrong', { hasText: 'Expression' }).waitFor()
 }, { at: '/jobs/new' })
 
-story('text that looks like HTML stays text, and is no formula of the page', async ({ page }, call) => {
+scenario('text that looks like HTML stays text, and is no formula of the page', async ({ page }, call) => {
   const evil = '<img src=x onerror="document.title=`taken`"><b>bold</b>'
   const { id, task } = await submit(call, '<i>task</i>', { payload: `echo '${evil}'; echo '${evil}' >&2; exit 1`, params: { '<u>name</u>': evil } })
   await page.goto(`/jobs/${id}`)
@@ -53,7 +53,7 @@ story('text that looks like HTML stays text, and is no formula of the page', asy
   assert.doesNotMatch(await page.title(), /taken/)
 })
 
-story('the numbers of a payload are shown digit by digit', async ({ page }, call) => {
+scenario('the numbers of a payload are shown digit by digit', async ({ page }, call) => {
   const payload = '{"id":12345678901234567890,"price":1.10}'
   const { id } = await submit(call, 'digits', { kind: 'echo', payload_base64: btoa(payload) })
   await page.goto(`/jobs/${id}`)
@@ -62,7 +62,7 @@ story('the numbers of a payload are shown digit by digit', async ({ page }, call
   assert.equal((await shown.innerText()).replace(/\s/g, ''), payload)
 })
 
-story('the keyboard alone suffices to submit a job, find it and stop it', async ({ page, clicks }) => {
+scenario('the keyboard alone suffices to submit a job, find it and stop it', async ({ page, clicks }) => {
   const { keyboard } = page
   const focused = () => page.evaluate(() => {
     const at = document.activeElement
@@ -79,7 +79,7 @@ story('the keyboard alone suffices to submit a job, find it and stop it', async 
   await keyboard.type('sh')
   await tabTo(/^\s*Payload/)
   await keyboard.type('sleep 600')
-  await tabTo(/^\s*Task id/)
+  await tabTo(/^\s*Task ID/)
   await keyboard.type('by-keyboard')
   await keyboard.press('Enter')
   await page.waitForURL(/\/jobs\/\d+\.\d+$/)
@@ -90,26 +90,26 @@ story('the keyboard alone suffices to submit a job, find it and stop it', async 
   await page.locator('a.row', { hasText: 'by-keyboard' }).waitFor()
   await keyboard.press('j')
   await keyboard.press('Enter')
-  await page.getByRole('button', { name: 'Stop the run' }).first().waitFor()
-  await tabTo(/Stop the run/)
+  await page.getByRole('button', { name: 'Terminate run' }).first().waitFor()
+  await tabTo(/Terminate run/)
   await keyboard.press('Enter')
   await page.getByRole('dialog').waitFor()
-  await tabTo(/^\s*Stop the run$/)
+  await tabTo(/^\s*Terminate run$/)
   await keyboard.press('Enter')
   await page.locator('.heading .state.failed, .heading .state.dead, .heading .state.cancelled').waitFor()
   assert.equal(clicks, 0)
 })
 
-story('the palette goes to a page, a task and a job, and ? tells its key', async ({ page, sees }, call) => {
+scenario('the palette goes to a page, a task and a job, and ? tells its key', async ({ page, sees }, call) => {
   const { keyboard } = page
   const { id, task } = await submit(call, 'sought', { trigger_delay: '1h' })
-  const palette = page.getByRole('dialog', { name: 'Go to' })
+  const palette = page.getByRole('dialog', { name: 'Command palette' })
   const type = async (text) => {
     await keyboard.press('Control+k')
     await keyboard.type(text)
   }
   await type('JOB')
-  assert.deepEqual(await palette.getByRole('option').allInnerTexts(), ['Jobs', 'Job log', 'New job', 'Find JOB'])
+  assert.deepEqual(await palette.getByRole('option').allInnerTexts(), ['Jobs', 'Job log', 'New job', 'Search for JOB'])
   for (const key of ['ArrowUp', 'ArrowDown', 'ArrowDown']) await keyboard.press(key)
   assert.equal(await palette.getByRole('option', { selected: true }).innerText(), 'Job log')
   assert.deepEqual(await faultsOf(page), [])
@@ -126,15 +126,15 @@ story('the palette goes to a page, a task and a job, and ? tells its key', async
   await page.locator('dialog').waitFor({ state: 'detached' })
   assert.equal(new URL(page.url()).pathname, `/jobs/${id}`)
   await keyboard.press('?')
-  await sees('Ctrl-K or ⌘K go to', page.getByRole('status'))
+  await sees('Ctrl-K or ⌘K command palette', page.getByRole('status'))
 }, { at: '/groups' })
 
-story('the palette knows a page by its Chinese name and by its address', async ({ page }) => {
-  const palette = page.getByRole('dialog', { name: '跳转' })
+scenario('the palette knows a page by its Chinese name and by its address', async ({ page }) => {
+  const palette = page.getByRole('dialog', { name: '命令面板' })
   await page.keyboard.press('Meta+k')
   for (const text of ['告警', 'alarm']) {
     await palette.getByRole('combobox').fill(text)
-    assert.deepEqual(await palette.getByRole('option').allInnerTexts(), ['告警', `查找 ${text}`])
+    assert.deepEqual(await palette.getByRole('option').allInnerTexts(), ['告警', `搜索 ${text}`])
   }
   await palette.getByRole('option').first().click()
   await page.getByRole('heading', { name: '告警', level: 1 }).waitFor()
@@ -172,9 +172,9 @@ visit('a hidden tab asks nothing and holds no stream, until it is looked at agai
   assert.equal(again.streams, 2)
 })
 
-story('a page that stands still reads nothing, and says that it is paused', async ({ page, click }) => {
-  await click('Live')
-  await page.getByRole('button', { name: 'Paused' }).waitFor()
+scenario('a page that stands still reads nothing, and says that it is paused', async ({ page, click }) => {
+  await click('Pause refresh')
+  await page.getByRole('button', { name: 'Resume refresh' }).waitFor()
   // What was under way may end; from then on no call is made until the page goes on.
   await page.waitForLoadState('networkidle').catch(() => {})
   const calls = []
@@ -183,11 +183,11 @@ story('a page that stands still reads nothing, and says that it is paused', asyn
   await page.evaluate(() => new Promise((resume) => { let frames = 0; const count = () => (++frames < 180 ? requestAnimationFrame(count) : resume()); count() }))
   assert.deepEqual(calls, [])
   assert.equal(await page.locator('main').innerText(), before)
-  await click('Paused')
+  await click('Resume refresh')
   await until('it reads again', () => calls.length)
 }, { at: '/groups' })
 
-story('times are relative, and the exact ones stand behind them', async ({ page }) => {
+scenario('times are relative, and the exact ones stand behind them', async ({ page }) => {
   const time = page.locator('tbody time').first()
   await time.waitFor()
   assert.match(await time.innerText(), /ago|in |now/)
@@ -196,33 +196,33 @@ story('times are relative, and the exact ones stand behind them', async ({ page 
   assert.match(utc, /Z$/)
 }, { at: '/jobs?queue=FINISHED' })
 
-story("a cron's own time zone is named", async ({ sees }) => sees('Asia/Shanghai'), { at: '/jobs?queue=CRON' })
+scenario("a cron's own time zone is named", async ({ sees }) => sees('Asia/Shanghai'), { at: '/jobs?queue=CRON' })
 
-story('to remove a JobTracker one has to type its name', async ({ page, click, agree }) => {
+scenario('to remove a JobTracker one has to type its name', async ({ page, click, agree }) => {
   const name = await page.locator('tbody tr', { hasText: 'Follower' }).first().locator('b').first().innerText()
   await click(`Details ${await page.locator('tbody tr', { hasText: name }).first().getByRole('button', { name: /^Details/ }).getAttribute('aria-label').then((label) => label.slice(8))}`)
   await click('Remove')
-  await page.getByLabel(`Type ${name} to go on`).fill('another')
+  await page.getByLabel(`Type ${name} to confirm`).fill('another')
   await agree('Remove')
   assert.equal(await page.getByRole('dialog').isVisible(), true)
-  await agree('Leave it')
+  await agree('Cancel')
   await page.getByRole('dialog').waitFor({ state: 'detached' })
 }, { at: '/cluster' })
 
-story('an act on many tells each refusal', async ({ page, click, agree, sees }, call) => {
+scenario('an act on many tells each refusal', async ({ page, click, agree, sees }, call) => {
   const jobs = []
   for (const [of, job] of [['many', { trigger_delay: '1h' }], ['many', { trigger_delay: '1h' }], ['many', { payload: 'true' }]]) jobs.push(await submit(call, of, job))
   await until('the last has ended', async () => (await call('GET', `/v1/jobs/${jobs[2].id}`)).job.state === 'SUCCEEDED')
   await page.goto('/jobs?task=many')
   await page.locator('tbody tr').nth(2).waitFor()
   await page.getByLabel('Select all on this page').check()
-  await click('Suspend', page.getByRole('region', { name: 'What is selected' }))
+  await click('Suspend', page.getByRole('region', { name: 'Bulk actions' }))
   await agree('Suspend')
   await sees('Suspend: 2 of 3 done')
-  await sees('1 × had ended before')
+  await sees('1 × has already finished')
 })
 
-story('nothing comes from another host, and the page may not ask one', async ({ page }, call) => {
+scenario('nothing comes from another host, and the page may not ask one', async ({ page }, call) => {
   const hosts = new Set()
   page.on('request', (request) => hosts.add(new URL(request.url()).host))
   const answer = await page.reload()
@@ -231,7 +231,7 @@ story('nothing comes from another host, and the page may not ask one', async ({ 
   assert.match(answer.headers()['content-security-policy'], /default-src 'self'|default-src 'none'/)
 })
 
-story('a reader of Chinese gets Chinese, and either language can be chosen and stays', async ({ page }) => {
+scenario('a reader of Chinese gets Chinese, and either language can be chosen and stays', async ({ page }) => {
   await page.getByRole('heading', { name: '概览', level: 1 }).waitFor()
   assert.equal(await page.locator('html').getAttribute('lang'), 'zh-CN')
   await page.getByLabel('语言').selectOption('en')
@@ -240,7 +240,7 @@ story('a reader of Chinese gets Chinese, and either language can be chosen and s
   await page.getByRole('heading', { name: 'Overview', level: 1 }).waitFor()
 }, { locale: 'zh-CN' })
 
-story('what the API says is Chinese too', async ({ page, sees }, call) => {
+scenario('what the API says is Chinese too', async ({ page, sees }, call) => {
   const { id } = await submit(call, 'waits', { node_group: 'nobody-works-here' })
   await page.goto(`/jobs/${id}`)
   await sees('节点组 nobody-works-here 没有在线的 TaskTracker')
@@ -248,12 +248,12 @@ story('what the API says is Chinese too', async ({ page, sees }, call) => {
   await page.goto(`/jobs/${cron.id}`)
   await sees('星期一至星期五，10:15（UTC）')
   await page.goto('/logs?type=NOTHING')
-  await sees('请求有误')
+  await sees('请求参数无效')
   await page.goto('/cluster')
-  await sees('每个节点组保留的已结束运行数')
+  await sees('每个节点组最多保留的已结束实例数')
 }, { locale: 'zh-CN' })
 
-story('the theme is that of the system until one is chosen, and stays', async ({ page }) => {
+scenario('the theme is that of the system until one is chosen, and stays', async ({ page }) => {
   const dark = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor.match(/[\d.]+/g).slice(0, 3).every((part) => part < 80))
   assert.equal(await dark(), true)
   await page.getByLabel('Theme').selectOption('light')
@@ -263,7 +263,7 @@ story('the theme is that of the system until one is chosen, and stays', async ({
   assert.equal(await dark(), false)
 }, { colorScheme: 'dark' })
 
-story('a phone shows each page without a sideways scroll', async ({ page }) => {
+scenario('a phone shows each page without a sideways scroll', async ({ page }) => {
   for (const at of ['/', '/jobs', '/jobs/new', '/groups', '/cluster']) {
     await page.goto(at)
     await page.locator('main h1').waitFor()
@@ -272,31 +272,31 @@ story('a phone shows each page without a sideways scroll', async ({ page }) => {
   }
 }, { viewport: { width: 390, height: 800 } })
 
-story('the scale of a chart is not cut off', async ({ page }) => {
-  await page.getByRole('region', { name: 'Waited for a TaskTracker' }).locator('text.scale').first().waitFor()
+scenario('the scale of a chart is not cut off', async ({ page }) => {
+  await page.getByRole('region', { name: 'Queue wait time' }).locator('text.scale').first().waitFor()
   const cut = await page.locator('.chart text.scale').evaluateAll((labels) => labels.filter((label) => label.getBBox().x < 0).map((label) => label.textContent))
   assert.deepEqual(cut, [])
 }, { at: '/?range=hour' })
 
-story('who changed what is told with the reason, and found by it', async ({ page, sees }, call) => {
+scenario('who changed what is told with the reason, and found by it', async ({ page, sees }, call) => {
   const { task, id } = await submit(call, 'audited', { trigger_delay: '60s' })
   await call('POST', `/v1/jobs/${id}/cancel`, { reason: 'no longer <b>wanted</b>' })
   await page.goto('/audit?what=job')
   const row = page.locator('tbody tr', { hasText: task })
   await sees('no longer <b>wanted</b>', row)
-  await sees('Anybody', row)
+  await sees('Anonymous', row)
   await page.getByLabel('Target').fill(task)
   await page.waitForURL(/target=audited/)
   await row.getByRole('link', { name: task }).click()
   await page.waitForURL(`**/jobs/${id}`)
 })
 
-story('a cluster that is thrown away has no upgrade to finish', async ({ page }) => {
+scenario('a cluster that is thrown away has no upgrade to finish', async ({ page }) => {
   await page.getByRole('table', { name: 'JobTrackers' }).waitFor()
-  assert.equal(await page.getByRole('button', { name: 'Finish the upgrade' }).count(), 0)
+  assert.equal(await page.getByRole('button', { name: 'Finish upgrade' }).count(), 0)
 }, { at: '/cluster' })
 
-story('a match that is far down is looked for on request', async ({ page, click, sees }, call) => {
+scenario('a match that is far down is looked for on request', async ({ page, click, sees }, call) => {
   const { task } = await submit(call, 'far-down')
   // As a JobTracker answers that has looked at many others first.
   const next = { '': 'far', far: 'farther' }
@@ -308,8 +308,8 @@ story('a match that is far down is looked for on request', async ({ page, click,
     return route.continue({ url: url.href })
   })
   await page.goto(`/jobs?task=${task}`)
-  await sees('Nothing matches so far')
-  await click('Look further')
+  await sees('No matches in the rows searched so far')
+  await click('Continue searching')
   await page.waitForURL(/page=farther/)
   await page.locator('tbody a.row', { hasText: task }).waitFor()
 })

@@ -1,12 +1,12 @@
-// What people come for, in at most three clicks from the first page.
+// Checks that each common task takes at most three clicks from the overview.
 import assert from 'node:assert/strict'
-import { story, submit } from './reader.mjs'
+import { scenario, submit } from './browser.mjs'
 
 const EACH_SECOND = { cron: { expression: '* * * * * ?' } }
 const LONG = { payload: 'echo begun; sleep 600' }
 
 const inThreeClicks = (name, body) =>
-  story(`${name} takes at most three clicks`, async (reader, call) => {
+  scenario(`${name} takes at most three clicks`, async (reader, call) => {
     await body(reader, call)
     assert.ok(reader.clicks <= 3, `${reader.clicks} clicks`)
   })
@@ -17,10 +17,10 @@ inThreeClicks('to submit a cron job, with its next instants told before', async 
   await page.getByLabel('Payload').fill('echo tick')
   await click('Cron')
   await page.getByLabel('Expression').fill('*/2 * * * * ?')
-  await page.locator('.instants li').nth(4).waitFor()
+  await page.locator('.occurrences li').nth(4).waitFor()
   await click('Submit')
   await page.waitForURL(/\/jobs\/\d+\.\d+$/)
-  await sees('is submitted')
+  await sees('was submitted')
 })
 
 inThreeClicks('to see a cron job fire and to read its log', async ({ page, click }, call) => {
@@ -36,7 +36,7 @@ inThreeClicks('to suspend a job', async ({ page, click, sees }, call) => {
   await click('Jobs')
   await click(task)
   await click('Suspend')
-  await sees('is suspended')
+  await sees('was suspended')
   await page.locator('.heading .state.suspended').waitFor()
 })
 
@@ -46,15 +46,15 @@ inThreeClicks('to resume a job', async ({ page, click, sees }, call) => {
   await click('Jobs')
   await click(task)
   await click('Resume')
-  await sees('goes on from now')
+  await sees('was resumed')
   await page.locator('.run .state.succeeded').first().waitFor()
 })
 
 inThreeClicks('to stop a run that executes', async ({ page, click, agree }, call) => {
   const { task } = await submit(call, 'stopped', LONG)
   await click(page.getByRole('region', { name: 'Executing now' }).getByRole('link', { name: task }))
-  await click('Stop the run')
-  await agree('Stop the run')
+  await click('Terminate run')
+  await agree('Terminate run')
   await page.locator('.heading .state.failed, .heading .state.dead, .heading .state.cancelled').waitFor()
 })
 
@@ -62,7 +62,7 @@ inThreeClicks('to find why a job waits', async ({ page, click, sees }, call) => 
   const { task } = await submit(call, 'waits', { node_group: 'nobody-works-here' })
   await click('Jobs')
   await click(task)
-  await sees('Why it waits:')
+  await sees('Wait reason:')
   assert.match(await page.locator('.banner').innerText(), /TaskTracker/)
 })
 

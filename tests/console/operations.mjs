@@ -1,10 +1,10 @@
-// What an operator does to alarms, limits and members. These have a cluster of their own, which they change.
+// Tests operator actions on alarms, limits and cluster membership. These change the cluster, so they get their own.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { growing, leaderOf } from './cluster.mjs'
-import { submit, visit } from './reader.mjs'
+import { submit, visit } from './browser.mjs'
 import { until } from './until.mjs'
 
 /** What the webhook of the cluster was told. */
@@ -27,18 +27,39 @@ visit('an alarm is silenced and told again, and a target is tested', own, async 
   await click('Silence', alarm)
   await page.getByLabel('Your name').fill('Ada')
   await agree('Silence')
-  await sees('silent, ends', alarm)
+  await sees('Silence expires', alarm)
   await sees('Ada', silences)
   assert.deepEqual((await call('GET', '/v1/alarms')).silences.map(({ rule, subject }) => [rule, subject]), [['no_tasktracker', 'deserted']])
 
-  await click('End the silence', silences)
-  await agree('End the silence')
+  await click('Unsilence', silences)
+  await agree('Unsilence')
   await silences.waitFor({ state: 'detached' })
   await alarm.getByRole('button', { name: 'Silence' }).waitFor()
 
   await click('Test')
-  await sees('ops took the test from first.')
+  await sees('first sent a test notification to ops.')
   assert.ok(news.some((told) => told.state === 'test'))
+})
+
+visit('the alarm banner and the alarm list are translated', own, async ({ page, click, sees }, { call }) => {
+  await submit(call, 'untaken', { node_group: 'deserted' })
+  await page.goto('/')
+  const message = /节点组 deserted 有 \d+ 个实例待执行，但没有在线的 TaskTracker/
+  const banner = page.locator('a.banner.bad')
+  await sees(message, banner)
+  assert.doesNotMatch(await banner.innerText(), /node group|ready runs/)
+  await click(banner)
+  await sees(message, page.getByRole('table', { name: '告警' }))
+}, { locale: 'zh-CN' })
+
+visit('a retention limit is shown by its new name and saved by its API name', own, async ({ page, click, agree, sees }, { call }) => {
+  await page.goto('/cluster')
+  await click('Edit finished_retention')
+  await page.getByRole('dialog').getByLabel('Milliseconds').fill('259200000')
+  await agree('Save')
+  await sees('finished_retention was updated.')
+  assert.equal(await page.getByText('_kept').count(), 0)
+  assert.equal((await call('GET', '/v1/limits')).limits.find((limit) => limit.name === 'finished_kept').value, 259_200_000)
 })
 
 visit('a limit is set', own, async ({ page, click, agree, sees }, { call }) => {
@@ -55,9 +76,9 @@ visit('a limit is set', own, async ({ page, click, agree, sees }, { call }) => {
 visit('a JobTracker is added, promoted and made the leader', own, async ({ page, click, agree, sees }, cluster) => {
   await page.goto('/cluster')
   const rowOf = (name) => page.getByRole('table', { name: 'JobTrackers' }).getByRole('row').filter({ has: page.getByText(name, { exact: true }) })
-  await click('Add a JobTracker')
-  await page.getByLabel('Its peer address').fill(cluster.outsider)
-  await agree('Add a JobTracker')
+  await click('Add JobTracker')
+  await page.getByLabel('Peer address').fill(cluster.outsider)
+  await agree('Add JobTracker')
   await until('it has the log', async () => (await cluster.call('GET', '/v1/cluster')).nodes.some((node) => node.role === 'LEARNER' && node.health === 'UP' && node.applied_index > 0 && !node.lag))
   await click('Promote', rowOf('second'))
   await agree('Promote')
@@ -67,8 +88,8 @@ visit('a JobTracker is added, promoted and made the leader', own, async ({ page,
   const hand = page.getByRole('button', { name: /^Make leader/ })
   const { leader } = await until('the leadership is handed over', async () => {
     const answered = page.waitForResponse('**/v1/cluster/transfer-leader')
-    const [answer] = await Promise.all([answered, click(hand).then(() => agree('Hand over'))])
+    const [answer] = await Promise.all([answered, click(hand).then(() => agree('Transfer leadership'))])
     return answer.ok() && answer.request().postDataJSON().node === (await leaderOf(cluster)) && answer.json()
   })
-  await page.locator('.leader.led', { hasText: `${leader.name} leads` }).waitFor()
+  await page.locator('.leader.has-leader', { hasText: `Leader: ${leader.name}` }).waitFor()
 })

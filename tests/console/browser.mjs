@@ -1,4 +1,4 @@
-// Somebody with a browser: a window of his own for each test, which counts his clicks and keeps what went wrong in it.
+// Browser helpers. Each test gets its own browser context, which counts clicks and collects page errors.
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -89,7 +89,7 @@ export const visit = (name, cluster, body, settings = {}) =>
   })
 
 /** The same at the shared cluster's first page, or at `settings.at`. `body` gets the window and the calls. */
-export function story(name, body, { at = '/', ...settings } = {}) {
+export function scenario(name, body, { at = '/', ...settings } = {}) {
   const arrived = async (reader, { call }) => {
     await reader.page.goto(at)
     await reader.page.locator('main h1').waitFor()
