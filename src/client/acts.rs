@@ -1,9 +1,9 @@
-//! What is done to a job by hand: suspend, resume, trigger, delete. Each answers exactly what it meant.
+//! Manual actions on a job: suspend, resume, trigger and delete.
 
 use super::{ClientError, JobClient, JobRef, jobs};
 use crate::wire::pb;
 
-/// Which job an act is about, and what it is told.
+/// The job that a manual action applies to, with an optional expected revision and reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Act {
     job: JobRef,
@@ -12,18 +12,19 @@ pub struct Act {
 }
 
 impl Act {
+    /// Selects a job, with no revision check and no reason.
     pub fn on(job: impl Into<JobRef>) -> Act {
         Act { job: job.into(), expected_revision: 0, reason: String::new() }
     }
 
-    /// Only if the job has this revision.
+    /// Applies the action only if the job is at this revision. Default: 0, which disables the check.
     #[must_use]
     pub fn of_revision(mut self, revision: u64) -> Act {
         self.expected_revision = revision;
         self
     }
 
-    /// Shown in the job log; at most 256 printable characters.
+    /// Sets the reason that the job log shows: at most 256 printable characters. Default: empty.
     #[must_use]
     pub fn because(mut self, reason: impl Into<String>) -> Act {
         self.reason = reason.into();
@@ -38,11 +39,12 @@ impl<T: Into<JobRef>> From<T> for Act {
 }
 
 impl JobClient {
-    /// Suspends a job: what executes finishes; nothing else of it is dispatched until it is resumed.
+    /// Suspends a job. Running executions finish, and no further run is dispatched until the job is resumed.
     ///
     /// # Errors
-    /// If the cluster cannot be asked; whether it was done is told apart. [`ClientError::Refused`] with REVISION_CONFLICT
-    /// if the job has not the revision that [`Act::of_revision`] names.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
+    /// [`JobAction::expect_revision`].
     pub async fn suspend(&self, act: impl Into<Act>) -> Result<pb::SuspendResponse, ClientError> {
         let Act { job, expected_revision, reason } = act.into();
         let target = match job {
@@ -59,11 +61,12 @@ impl JobClient {
         self.mutate(call).await
     }
 
-    /// Lets a suspended job go on from now; what fell due meanwhile is skipped.
+    /// Resumes a suspended job. Occurrences that became due while it was suspended are skipped.
     ///
     /// # Errors
-    /// If the cluster cannot be asked; whether it was done is told apart. [`ClientError::Refused`] with REVISION_CONFLICT
-    /// if the job has not the revision that [`Act::of_revision`] names.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
+    /// [`JobAction::expect_revision`].
     pub async fn resume(&self, act: impl Into<Act>) -> Result<pb::ResumeResponse, ClientError> {
         let Act { job, expected_revision, reason } = act.into();
         let target = match job {
@@ -80,11 +83,12 @@ impl JobClient {
         self.mutate(call).await
     }
 
-    /// Runs a job now, suspended or not; its schedule stays as it is.
+    /// Runs a job now, even if it is suspended. Its schedule does not change.
     ///
     /// # Errors
-    /// If the cluster cannot be asked; whether it was done is told apart. [`ClientError::Refused`] with REVISION_CONFLICT
-    /// if the job has not the revision that [`Act::of_revision`] names.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
+    /// [`JobAction::expect_revision`].
     pub async fn trigger(&self, act: impl Into<Act>) -> Result<pb::TriggerResponse, ClientError> {
         let Act { job, expected_revision, reason } = act.into();
         let target = match job {
@@ -101,11 +105,12 @@ impl JobClient {
         self.mutate(call).await
     }
 
-    /// Forgets a job with its history; what executes must have ended.
+    /// Deletes a job and its history. The job must have no running execution.
     ///
     /// # Errors
-    /// If the cluster cannot be asked; whether it was done is told apart. [`ClientError::Refused`] with REVISION_CONFLICT
-    /// if the job has not the revision that [`Act::of_revision`] names.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
+    /// [`JobAction::expect_revision`].
     pub async fn delete(&self, act: impl Into<Act>) -> Result<pb::DeleteResponse, ClientError> {
         let Act { job, expected_revision, reason } = act.into();
         let target = match job {

@@ -1,4 +1,5 @@
-//! One batch of jobs on its way to the cluster: sent under a key of its own, or saved when nobody answers.
+//! Sends a batch of jobs under one idempotency key, or saves it in the FailStore if the cluster is
+//! unavailable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,23 +15,23 @@ use super::sequences::{Sequences, is_busy, mutate, mutate_unless_busy};
 use crate::wire::{Fault, Reason, pb};
 use pb::job_service_client::JobServiceClient;
 
-/// Jobs in one batch.
+/// The maximum number of jobs in a batch.
 pub(super) const BATCH_JOBS_MAX: usize = 1000;
-/// Bytes in one batch, beside its last job; the cluster takes 4 MiB.
+/// The maximum size of a batch, not counting its last job. The cluster accepts up to 4 MiB.
 pub(super) const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// What the cluster said about one job, and where that was committed.
+/// The cluster's result for one job, and the log position at which it was committed.
 pub(super) type Submitted = Result<(pb::SubmitResult, pb::Committed), ClientError>;
 
-/// The answer to one job.
+/// The result of submitting one job.
 #[derive(Clone, Debug)]
 pub(super) enum Answer {
     Committed(pb::SubmitResult, pb::Committed),
-    /// It waits in the FailStore.
+    /// The job is in the FailStore and will be sent later.
     Saved(Fate),
 }
 
-/// The way of batches to the cluster.
+/// Sends batches to the cluster and counts their results.
 #[derive(Debug)]
 pub(super) struct Batches {
     pub(super) caller: Arc<Caller>,
@@ -40,7 +41,7 @@ pub(super) struct Batches {
 }
 
 impl Batches {
-    /// Submits `jobs` as one batch; as many answers come back.
+    /// Submits `jobs` as one batch and returns one result per job.
     pub(super) async fn submit(&self, jobs: Vec<pb::Job>) -> Result<Vec<Answer>, ClientError> {
         let count = jobs.len();
         let answers = match &self.keeper {
@@ -110,7 +111,7 @@ impl Batches {
         }
     }
 
-    /// The error comes with the key that was used last.
+    /// Sends one request. An error includes the idempotency key of the last attempt.
     async fn send(
         &self,
         jobs: &[pb::Job],
@@ -149,20 +150,20 @@ fn per_job(batch: Result<Vec<Answer>, ClientError>, count: usize) -> Vec<Result<
     }
 }
 
-/// The answers of a batch, one for each job.
+/// Splits the response to a batch into one result per job.
 pub(super) fn each_answer(
     response: pb::SubmitResponse,
     jobs: usize,
 ) -> Result<Vec<(pb::SubmitResult, pb::Committed)>, ClientError> {
     if response.results.len() != jobs {
-        let message = format!("{} answers for {jobs} jobs", response.results.len());
+        let message = format!("the response has {} results for {jobs} jobs", response.results.len());
         return Err(ClientError::Unknown(Fault::unknown(Reason::Internal, message)));
     }
     let committed = response.committed.unwrap_or_default();
     Ok(response.results.into_iter().map(|result| (result, committed)).collect())
 }
 
-/// `jobs` as batches that the cluster takes, in order.
+/// Splits `jobs` into batches within the size limits, preserving their order.
 pub(super) fn in_batches(jobs: Vec<pb::Job>) -> Vec<Vec<pb::Job>> {
     let mut batches: Vec<Vec<pb::Job>> = Vec::new();
     let mut bytes = 0;

@@ -1,4 +1,4 @@
-//! How a JobClient is to be, and what it is made of.
+//! Configures a JobClient and assembles its parts.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -18,14 +18,15 @@ use crate::domain::{FieldError, Identity};
 use crate::link::{self, Access, Link, identity};
 use crate::wire::Reason;
 
-/// How long a call may take with all its repetitions: longer than any election.
+/// The default time limit of a call, including retries. It is longer than any election.
 const PATIENCE_DEFAULT: Duration = Duration::from_secs(30);
-/// How long the leader is waited for when another one answered first: that one may be cut off, and would keep a call for long.
+/// How long `connect` waits for the leader if a follower connects first. That follower may be partitioned,
+/// and would then stall a call.
 const LEADER_WITHIN: Duration = Duration::from_millis(100);
 
-/// Says how a JobClient is to be.
+/// Configures and creates a [`JobClient`].
 #[derive(Debug, Default)]
-#[must_use = "nothing is connected before connect"]
+#[must_use = "call `connect` or `open` to create the client"]
 pub struct JobClientBuilder {
     addresses: Option<String>,
     access: Access,
@@ -37,54 +38,62 @@ pub struct JobClientBuilder {
 }
 
 impl JobClientBuilder {
-    /// `host:port` of some JobTrackers, with commas between; else RAFTSMAN_ADDR, else `127.0.0.1:5870`.
+    /// Sets the JobTracker addresses, as a comma-separated list of `host:port`. The client discovers the
+    /// other JobTrackers from them. Default: RAFTSMAN_ADDR, or `127.0.0.1:5870` if that is not set.
     pub fn addresses(mut self, list: impl Into<String>) -> JobClientBuilder {
         self.addresses = Some(list.into());
         self
     }
 
-    /// How to speak to them: TLS, and whom to trust.
+    /// Sets the TLS options and the API token. Default: read from the environment, see [`Access`].
     pub fn access(mut self, access: Access) -> JobClientBuilder {
         self.access = access;
         self
     }
 
-    /// A name for people, 1 to 64 printable characters. Else the one that the FailStore's directory keeps, else a new one.
+    /// Sets a human-readable name for this client: 1 to 64 printable characters. Default: the identity stored
+    /// in the FailStore directory, or a generated one.
     pub fn identity(mut self, identity: impl Into<String>) -> JobClientBuilder {
         self.identity = Some(identity.into());
         self
     }
 
-    /// The node group of submits that name none.
+    /// Sets the node group for jobs that do not specify one. There is no default.
     pub fn node_group(mut self, node_group: impl Into<String>) -> JobClientBuilder {
         self.node_group = node_group.into();
         self
     }
 
-    /// How long a call may take with all its repetitions; 30 s unless told.
+    /// Sets the time limit of each call, including retries. Default: 30 s.
     pub fn patience(mut self, patience: Duration) -> JobClientBuilder {
         self.patience = Some(patience);
         self
     }
 
-    /// Saves what no JobTracker answers for, in a directory or as [`FailStoreOptions`] say, and sends it as soon as one
-    /// does. What the directory holds from an earlier process is sent first. Off unless it is asked for.
+    /// Enables the FailStore, a durable outbox on local disk. Pass a directory or [`FailStoreOptions`].
+    /// Default: disabled.
+    ///
+    /// Jobs that cannot be submitted because the cluster is unavailable are saved, and sent when it is
+    /// available again. Jobs that an earlier process left in the directory are sent first.
     pub fn fail_store(mut self, options: impl Into<FailStoreOptions>) -> JobClientBuilder {
         self.fail_store = Some(options.into());
         self
     }
 
-    /// The most jobs that leave this client in a second, and how long what comes too fast may wait before it is refused
-    /// with SUBMIT_LIMITED. Off unless it is asked for; LTS's was 500 batches and 100 ms.
+    /// Limits the rate at which this client submits jobs. `jobs_per_second` must be at least 1. A submit that
+    /// would have to wait longer than `wait_at_most` fails with SUBMIT_LIMITED.
+    ///
+    /// Default: no limit. LTS used 500 batches per second and 100 ms.
     pub fn submit_limit(mut self, jobs_per_second: u32, wait_at_most: Duration) -> JobClientBuilder {
         self.submit_limit = Some((jobs_per_second, wait_at_most));
         self
     }
 
-    /// Starts to connect and waits until a JobTracker answers; with a FailStore it does not wait.
+    /// Creates the client and waits until it is connected to a JobTracker. With a FailStore, it returns
+    /// without waiting.
     ///
     /// # Errors
-    /// If the configuration is wrong, or no JobTracker answers within the patience.
+    /// If the configuration is invalid, or no JobTracker responds within the request timeout.
     pub async fn connect(self) -> Result<JobClient, ClientError> {
         let saves = self.fail_store.is_some();
         let client = self.open()?;
@@ -109,10 +118,10 @@ impl JobClientBuilder {
         Ok(client)
     }
 
-    /// Starts to connect; calls wait for it.
+    /// Creates the client and connects in the background. Calls wait for the connection.
     ///
     /// # Errors
-    /// If the configuration is wrong.
+    /// If the configuration is invalid.
     pub fn open(self) -> Result<JobClient, ClientError> {
         let way = link::way(self.addresses.as_deref(), self.access)?;
         let start_number = fastrand::u64(1..);
@@ -120,7 +129,7 @@ impl JobClientBuilder {
         let directory = self.fail_store.as_ref().map(|options| options.directory.clone());
         let tally = Arc::new(Tally::default());
         let keeper = self.fail_store.map(|options| Keeper::open(options, Arc::clone(&tally))).transpose()?;
-        let fresh = || Identity::new(format!("client-{start_number:016x}")).expect("23 printable characters");
+        let fresh = || Identity::new(format!("client-{start_number:016x}")).expect("a generated identity has 23 printable characters");
         let identity = match (self.identity, directory) {
             (Some(given), _) => Identity::new(given)?,
             (None, Some(directory)) => identity(&directory, fresh)?,
@@ -129,8 +138,8 @@ impl JobClientBuilder {
         let patience = self.patience.unwrap_or(PATIENCE_DEFAULT);
         let caller = Arc::new(Caller { link: Link::open(way, start_number), patience });
         let sequences = Arc::new(Sequences::new(identity.clone()));
-        // What waits in the FailStore keeps its sequence for days, so other calls must not use up the window of sequences
-        // that the cluster remembers.
+        // A saved batch can hold its sequence number for days. Submits get their own session, so that other
+        // calls cannot push that number out of the cluster's deduplication window.
         let own = keeper.is_some().then(|| Arc::new(Sequences::new(identity)));
         let of_submits = own.unwrap_or_else(|| Arc::clone(&sequences));
         let replaying = keeper.clone().map(|keeper| {
@@ -156,7 +165,7 @@ impl JobClientBuilder {
 
 fn limiter(limit: Option<(u32, Duration)>) -> Result<Option<Limiter>, ClientError> {
     match limit {
-        Some((0, _)) => Err(FieldError::new("submit_limit", "is 0; give at least 1 job a second").into()),
+        Some((0, _)) => Err(FieldError::new("submit_limit", "is 0; must be at least 1 job per second").into()),
         Some((jobs_per_second, wait_at_most)) => Ok(Some(Limiter::new(jobs_per_second, wait_at_most))),
         None => Ok(None),
     }

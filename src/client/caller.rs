@@ -1,5 +1,5 @@
-//! One call made until it is answered: over another connection when one breaks, at the next leader when one goes, with
-//! the same words each time, until a deadline. So whatever is called here must be safe to repeat.
+//! Retries a call until it succeeds or its deadline passes. Each attempt sends the same request, over another
+//! connection or to a new leader if necessary, so the call must be idempotent.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use super::ClientError;
 use crate::link::{Backoff, Line, Link, Target, View};
 use crate::wire::{Certainty, Fault, Reason, is_connection_lost, pb};
 
-/// The way to a JobTracker for one call; it tells the JobTracker when the caller will stop waiting.
+/// The gRPC channel for one call. It passes the call's deadline to the JobTracker.
 pub type Via = InterceptedService<Line, UntilDeadline>;
 
-/// Writes the time that is left into each request.
+/// An interceptor that sets each request's gRPC timeout to the time remaining until the deadline.
 #[derive(Clone, Copy, Debug)]
 pub struct UntilDeadline(Instant);
 
@@ -30,16 +30,16 @@ fn via(target: &Target, deadline: Instant) -> Via {
     InterceptedService::new(target.channel.clone(), UntilDeadline(deadline))
 }
 
-/// Whom a call is for.
+/// The JobTracker that a call is sent to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Whom {
     Leader,
-    /// Whoever was given, for what he has himself.
+    /// The first configured JobTracker that is connected, for reads of its local state.
     Asked,
 }
 
 impl Whom {
-    /// Whoever reads what is stale wants to hear it from the JobTracker that he asks.
+    /// Routes a stale read to the configured JobTracker and any other read to the leader.
     pub(super) fn of(consistency: i32) -> Whom {
         if consistency == i32::from(pb::Consistency::Stale) { Whom::Asked } else { Whom::Leader }
     }
@@ -48,7 +48,7 @@ impl Whom {
 #[derive(Debug)]
 pub(super) struct Caller {
     pub(super) link: Link,
-    /// How long a call may take with all its repetitions.
+    /// The time limit of a call, including retries.
     pub(super) patience: Duration,
 }
 
@@ -57,10 +57,10 @@ impl Caller {
         Instant::now() + self.patience
     }
 
-    /// Repeats `call` until it is answered or refused for good.
+    /// Retries `call` at the leader until it succeeds, fails permanently or reaches `deadline`.
     ///
     /// # Errors
-    /// Told apart by whether any of the attempts may have been done.
+    /// The variant shows whether any attempt may have been applied.
     pub(super) async fn call<T, Calling>(
         &self,
         deadline: Instant,
@@ -84,7 +84,7 @@ impl Caller {
         self.call_until(whom, deadline, None, call).await
     }
 
-    /// The same, except that the reason `gives_up_on` ends the retries at once.
+    /// Like `call_for`, but an error with the reason `gives_up_on` is returned without a retry.
     pub(super) async fn call_until<T, Calling>(
         &self,
         whom: Whom,
@@ -99,7 +99,7 @@ impl Caller {
             .await
     }
 
-    /// The same, except that `gives_up` decides which retryable errors are returned at once.
+    /// Like `call_for`, but `gives_up` selects retryable errors that are returned without a retry.
     pub(super) async fn call_unless<T, Calling>(
         &self,
         whom: Whom,
@@ -148,10 +148,11 @@ impl Caller {
     ) -> Result<T, Fault> {
         let answered = tokio::select! {
             answered = timeout_at(deadline, async { target.hear(calling).await? }) => answered,
-            // One that does not lead passes the call on to whoever leads, and answers for it.
+            // A follower forwards the call to the current leader, so only a call sent to the leader is
+            // abandoned.
             () = self.another_leads(target), if target.leads => {
-                // The one that was asked may be frozen: what it was told may still be done.
-                return Err(Fault::unknown(Reason::OutcomeUnknown, "another jobtracker leads now"));
+                // The old leader may only be paused, and may still apply the request.
+                return Err(Fault::unknown(Reason::OutcomeUnknown, "the leader changed"));
             }
         };
         match answered {
@@ -163,20 +164,20 @@ impl Caller {
                 Err(status.into())
             }
             Err(_) => {
-                Err(Fault::unknown(Reason::DeadlineExceeded, format!("no answer within {:?}", self.patience)))
+                Err(Fault::unknown(Reason::DeadlineExceeded, format!("no response within {:?}", self.patience)))
             }
         }
     }
 
-    /// Ready when a leader other than `asked` can be asked directly.
+    /// Completes when a leader other than `current` is directly reachable.
     pub(super) async fn another_leads(&self, asked: &Target) {
         let other =
             |view: &View| view.target.as_ref().is_some_and(|target| target.leads && !target.is_same(asked));
-        // The sender lives as long as the link, which lives in self.
+        // This cannot fail, because `self` owns the connection and therefore the sender.
         let _ = self.link.watch().wait_for(other).await;
     }
 
-    /// Waits, but no longer than until there is news of the leader.
+    /// Sleeps for `pause`, or until the leader or the connection changes.
     pub(super) async fn pause(&self, pause: Duration) {
         let mut view = self.link.watch();
         tokio::select! {
@@ -187,12 +188,13 @@ impl Caller {
 
     pub(super) fn nobody(&self) -> Fault {
         let addresses: Vec<String> = self.link.addresses().iter().map(ToString::to_string).collect();
-        let message = format!("no jobtracker answers at {}", addresses.join(", "));
+        let message = format!("no JobTracker is reachable at {}", addresses.join(", "));
         Fault::not_applied(Reason::NoJobTracker, message)
     }
 }
 
-/// A refusal of a repeated call says nothing about the first attempt when the cluster has forgotten the sequence.
+/// Converts a permanent error. The outcome is unknown if the rejection does not rule out that an earlier
+/// attempt was applied, as when the cluster has purged the sequence number.
 fn refused(fault: Fault, maybe_done: bool) -> ClientError {
     let maybe_done = maybe_done || fault.certainty == Certainty::Unknown;
     let says_nothing = matches!(fault.reason, Reason::ClientUnknown | Reason::Internal);

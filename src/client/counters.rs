@@ -1,26 +1,27 @@
-//! What a JobClient did since it started: LTS's five counters, and the same as Prometheus text for whoever embeds it.
+//! The counters of a JobClient: the five that LTS has, also rendered in the Prometheus text format.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::fail_store::FailStoreStats;
 
-/// Counts of one JobClient since its start, under LTS's names. A job counts once in the first three.
+/// The counters of a JobClient since it was created, named as in LTS. Each job is counted in exactly one of
+/// the first three.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClientCounters {
-    /// Jobs that the cluster has: accepted, existing or replaced (submitSuccessNum).
+    /// Jobs that the cluster accepted, already had, or replaced (submitSuccessNum).
     pub submit_success: u64,
-    /// Jobs whose submit ended with an error (submitFailedNum).
+    /// Jobs whose submit failed (submitFailedNum).
     pub submit_failed: u64,
     /// Jobs that were saved in the FailStore (failStoreNum).
     pub fail_store: u64,
-    /// Jobs that the cluster took from the FailStore (submitFailStoreNum).
+    /// Jobs from the FailStore that the cluster accepted (submitFailStoreNum).
     pub submit_fail_store: u64,
-    /// Feedback that this client's handler took (handleFeedbackNum).
+    /// Feedback items that this client handled successfully (handleFeedbackNum).
     pub handle_feedback: u64,
 }
 
-/// The same while they grow.
+/// The atomic counters behind [`ClientCounters`].
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     pub(super) submit_success: AtomicU64,
@@ -47,33 +48,33 @@ impl Tally {
     }
 }
 
-/// The text that Prometheus scrapes; the names are pinned by a test.
+/// Renders the metrics in the Prometheus text format. A test pins their names.
 pub(super) fn prometheus(counters: &ClientCounters, store: Option<&FailStoreStats>) -> String {
     let mut text = String::new();
     let mut metric = |name: &str, kind: &str, help: &str, value: u64| {
         let name = format!("raftsman_jobclient_{name}");
         writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}")
-            .expect("a String takes everything");
+            .expect("writing to a String cannot fail");
     };
     let ClientCounters { submit_success, submit_failed, fail_store, submit_fail_store, handle_feedback } =
         *counters;
-    metric("submit_success_total", "counter", "Jobs that the cluster has.", submit_success);
-    metric("submit_failed_total", "counter", "Jobs whose submit ended with an error.", submit_failed);
+    metric("submit_success_total", "counter", "Jobs submitted successfully.", submit_success);
+    metric("submit_failed_total", "counter", "Jobs whose submit failed.", submit_failed);
     metric("fail_store_total", "counter", "Jobs that were saved in the FailStore.", fail_store);
     metric(
         "submit_fail_store_total",
         "counter",
-        "Jobs that the cluster took from the FailStore.",
+        "Jobs from the FailStore that the cluster accepted.",
         submit_fail_store,
     );
-    metric("handle_feedback_total", "counter", "Feedback that this client's handler took.", handle_feedback);
+    metric("handle_feedback_total", "counter", "Feedback items handled successfully.", handle_feedback);
     if let Some(store) = store {
-        metric("fail_store_jobs", "gauge", "Jobs that wait in the FailStore.", store.waiting_jobs as u64);
+        metric("fail_store_jobs", "gauge", "Jobs waiting in the FailStore.", store.waiting_jobs as u64);
         metric("fail_store_bytes", "gauge", "Bytes of the FailStore that are in use.", store.bytes as u64);
         metric(
             "fail_store_dead_letters",
             "gauge",
-            "Jobs that the FailStore kept for a person to look at.",
+            "Jobs in the FailStore that failed permanently and need manual review.",
             store.dead_letters as u64,
         );
     }

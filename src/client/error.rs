@@ -1,4 +1,4 @@
-//! What can go wrong with a call, named by what the caller can do next.
+//! The error type of the JobClient. Its variants show whether a call can safely be retried.
 
 use std::sync::Arc;
 
@@ -6,43 +6,44 @@ use crate::domain::FieldError;
 use crate::link::FailStoreError;
 use crate::wire::{Fault, Reason, pb};
 
-/// Why a call did not give what was asked for.
+/// The reason why a JobClient call failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The cluster said no, and nothing was done: correct the call.
+    /// The cluster rejected the request and applied nothing. Correct the request before you retry.
     #[error("{0}")]
     Refused(Fault),
-    /// The cluster could not be asked, and surely nothing was done: call again later.
+    /// The cluster was unavailable or busy, and the request was definitely not applied. Retry later.
     #[error("{}", not_done(.0))]
     NotDone(Fault),
-    /// It may have been done or not: read, or call again with a task id, before assuming either.
-    #[error("it is not known whether it was done: {0}")]
+    /// The request may or may not have been applied. Read the job's state, or retry with the same task id.
+    #[error("request outcome unknown: {0}")]
     Unknown(Fault),
-    /// The call is wrong before anything was sent.
+    /// An argument or option is invalid. Nothing was sent.
     #[error("{0}")]
     Wrong(#[from] FieldError),
-    /// The directory of the FailStore cannot be used.
-    #[error("cannot use the failstore: {0}")]
+    /// The FailStore directory cannot be used.
+    #[error("cannot use the FailStore: {0}")]
     FailStore(#[from] Arc<FailStoreError>),
-    /// The job ended otherwise than with success.
+    /// The job finished without succeeding.
     #[error("job {job_id} ended as {state:?} after {attempts} attempts: {error}")]
     Unsuccessful { job_id: String, state: pb::JobState, error: String, attempts: u32 },
-    /// The result is not what the caller took it for.
-    #[error("the result of job {job_id} cannot be read: {problem}")]
+    /// The job's result cannot be deserialized into the requested type.
+    #[error("cannot decode the result of job {job_id}: {problem}")]
     Undecodable { job_id: String, problem: String },
 }
 
-/// Only who reads or waits is sure of that when his time is up, and what he waits for goes on.
+/// Formats a `NotDone` error. DEADLINE_EXCEEDED occurs here only for a read or a wait. It gets no prefix,
+/// because the job that was awaited keeps running.
 fn not_done(fault: &Fault) -> String {
     if fault.reason == Reason::DeadlineExceeded {
         fault.to_string()
     } else {
-        format!("nothing was done: {fault}")
+        format!("request not applied: {fault}")
     }
 }
 
 impl ClientError {
-    /// The catalogue's reason, where there is one.
+    /// Returns the error reason from docs/reference/errors.md, if the variant has one.
     pub fn reason(&self) -> Option<Reason> {
         match self {
             ClientError::Refused(fault) | ClientError::NotDone(fault) | ClientError::Unknown(fault) => {
@@ -55,7 +56,7 @@ impl ClientError {
         }
     }
 
-    /// Whether the call may have been done, so that repeating it anew may do it twice.
+    /// Returns whether the call may have been applied, in which case a new call could apply it twice.
     pub fn is_unknown(&self) -> bool {
         matches!(self, ClientError::Unknown(_))
     }

@@ -1,4 +1,4 @@
-//! A job that was submitted, and the answers about it.
+//! The handle of a submitted job, and the result types of submit and cancel.
 
 use std::time::Duration;
 
@@ -11,33 +11,35 @@ use super::{ClientError, JobClient};
 use crate::domain::FieldError;
 use crate::wire::{Fault, Reason, pb};
 
-/// What a submit did.
+/// The effect of a successful submit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SubmitOutcome {
-    /// A new job.
+    /// A new job was created.
     Accepted,
-    /// A live job with this task id exists and stays as it is.
+    /// An active job with this task id exists and was left unchanged.
     Exists,
-    /// The live job with this task id took the specification as its next revision.
+    /// An active job with this task id exists, and the submitted specification became its next revision.
     Replaced,
-    /// No JobTracker answered: it is in the FailStore and will be sent. LTS answered success with code 12.
+    /// The cluster was unavailable, so the job is in the FailStore and will be sent later. LTS reported this
+    /// as success with code 12.
     SavedLocally,
 }
 
-/// What a cancel meant.
+/// The effect of a cancel request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CancelAnswer {
-    /// Nothing of it runs, and nothing of it will be dispatched.
+    /// The job is cancelled. No run is executing, and none will be dispatched.
     Cancelled { job_id: String },
-    /// Something executes, or waits for a retry: asked to stop; no further attempt, no further run.
+    /// A run is executing or waiting for a retry, and was asked to stop. There will be no further attempt or
+    /// run.
     CancelRequested { job_id: String },
-    /// It had ended before.
+    /// The job had already finished.
     AlreadyFinished { job_id: String, finished_as: pb::JobState },
-    /// No such job is known.
+    /// The job does not exist.
     NotFound,
 }
 
-/// Names a job: by its id, or by what its submitter calls it.
+/// Identifies a job by its job id, or by its node group and task id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JobRef {
     Id(String),
@@ -45,6 +47,7 @@ pub enum JobRef {
 }
 
 impl JobRef {
+    /// Identifies a job by its node group and task id.
     pub fn task(node_group: impl Into<String>, task_id: impl Into<String>) -> JobRef {
         JobRef::Task { node_group: node_group.into(), task_id: task_id.into() }
     }
@@ -72,7 +75,7 @@ impl From<&JobHandle> for JobRef {
     }
 }
 
-/// A job that the cluster has, or that is saved and will be sent. Cloning is cheap.
+/// A job that the cluster has accepted, or that is saved in the FailStore. Cloning is cheap.
 #[derive(Clone, Debug)]
 pub struct JobHandle {
     client: JobClient,
@@ -82,12 +85,12 @@ pub struct JobHandle {
     unchanged: bool,
     log_index: u64,
     replayed: bool,
-    /// What becomes of it, if it was saved.
+    /// Receives the cluster's result, if the job was saved in the FailStore.
     fate: Option<Fate>,
 }
 
 impl JobHandle {
-    /// The handle of what was accepted or saved, or why it was not.
+    /// Returns a handle for an accepted or saved job, and an error for a rejected one.
     pub(super) fn of(client: &JobClient, answer: Answer) -> Result<JobHandle, ClientError> {
         match answer {
             Answer::Committed(result, committed) => JobHandle::of_committed(client, result, committed),
@@ -131,14 +134,15 @@ impl JobHandle {
         })
     }
 
-    /// The handle of the job in the cluster: this one, or, of a job that was saved, the one that it gets when it is sent.
+    /// Waits until a saved job has been sent, and returns a handle that has its job id. For any other job,
+    /// returns a clone of this handle immediately.
     ///
     /// # Errors
-    /// What the cluster said when it was sent, if it refused.
+    /// If the saved job became a dead letter, or the runtime is shutting down.
     pub async fn sent(&self) -> Result<JobHandle, ClientError> {
         let Some(mut fate) = self.fate.clone() else { return Ok(self.clone()) };
         let gone = || {
-            let message = "the client's runtime is stopping; the submission stays in the failstore";
+            let message = "the client's runtime is shutting down; the submission stays in the FailStore";
             ClientError::Unknown(Fault::unknown(Reason::ShuttingDown, message))
         };
         let known = fate.wait_for(Option::is_some).await.map_err(|_| gone())?.clone();
@@ -146,16 +150,18 @@ impl JobHandle {
         JobHandle::of_committed(&self.client, result, committed)
     }
 
-    /// Such as `42.0`; empty for a job that is saved and has no id yet: see [`JobHandle::sent`].
+    /// Returns the job id, such as `42.0`. It is empty for a job that was saved in the FailStore; see
+    /// [`JobHandle::sent`].
     pub fn id(&self) -> &str {
         &self.job_id
     }
 
+    /// Returns the effect of the submit.
     pub fn outcome(&self) -> SubmitOutcome {
         self.outcome
     }
 
-    /// 1 for a new job.
+    /// Returns the job's revision: 1 for a new job, and 0 for a job that was saved in the FailStore.
     pub fn revision(&self) -> u64 {
         self.revision
     }
@@ -165,20 +171,22 @@ impl JobHandle {
         self.unchanged
     }
 
-    /// Where the submit was committed.
+    /// Returns the Raft log index at which the submit was committed, or 0 for a job that was saved in the
+    /// FailStore.
     pub fn log_index(&self) -> u64 {
         self.log_index
     }
 
-    /// Whether the cluster had done the submit at an earlier attempt and repeated its answer.
+    /// Returns whether an earlier attempt had already applied the submit, so that the cluster returned its
+    /// stored response.
     pub fn replayed(&self) -> bool {
         self.replayed
     }
 
-    /// Waits until the job is final; no longer than `timeout` if one is given.
+    /// Waits until the job reaches a final state. A `timeout` of `None` waits indefinitely.
     ///
     /// # Errors
-    /// [`ClientError::NotDone`] with DEADLINE_EXCEEDED when the timeout comes first.
+    /// [`ClientError::NotDone`] with DEADLINE_EXCEEDED if the timeout expires first.
     pub async fn wait(&self, timeout: Option<Duration>) -> Result<pb::WaitResponse, ClientError> {
         let until = timeout.map(|timeout| Instant::now() + timeout);
         let job_id = match until {
@@ -186,7 +194,7 @@ impl JobHandle {
             Some(until) => {
                 let late = || {
                     let message =
-                        format!("it is saved, and was not sent within {:?}", timeout.unwrap_or_default());
+                        format!("the job is saved in the FailStore and was not sent within {:?}", timeout.unwrap_or_default());
                     ClientError::NotDone(Fault::not_applied(Reason::DeadlineExceeded, message))
                 };
                 timeout_at(until, self.sent()).await.map_err(|_| late())??.job_id
@@ -196,10 +204,11 @@ impl JobHandle {
         self.client.wait(&job_id, left).await
     }
 
-    /// Waits until the job is final and reads the result of its last run as JSON.
+    /// Waits until the job reaches a final state, and deserializes the JSON result of its last run.
     ///
     /// # Errors
-    /// [`ClientError::Unsuccessful`] with the error and the attempts if it did not succeed.
+    /// [`ClientError::Unsuccessful`] if the job did not succeed, and [`ClientError::Undecodable`] if the
+    /// result is not a `T`.
     pub async fn result<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
         let job = self.sent().await?;
         let ended = job.wait(None).await?;
@@ -209,16 +218,17 @@ impl JobHandle {
             let attempts = u32::try_from(run.attempts.len()).unwrap_or(u32::MAX);
             return Err(ClientError::Unsuccessful { job_id, state, error: run.error, attempts });
         }
-        // A runner without a result sends none, which is JSON's null.
+        // A runner without a result sends no bytes, which is treated as JSON `null`.
         let json: &[u8] = if run.result.is_empty() { b"null" } else { &run.result };
         serde_json::from_slice(json)
             .map_err(|error| ClientError::Undecodable { job_id, problem: error.to_string() })
     }
 
-    /// See [`JobClient::cancel`]. What is saved is sent first.
+    /// Cancels the job; see [`JobClient::cancel`]. For a saved job, this first waits until the job has been
+    /// sent.
     ///
     /// # Errors
-    /// If the cluster cannot be asked; whether it was done is told apart.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn cancel(&self) -> Result<CancelAnswer, ClientError> {
         self.client.cancel(&self.sent().await?).await
     }

@@ -1,7 +1,8 @@
-//! The submit limiter: so many jobs a second leave this JobClient, what comes too fast waits a little, and what would
-//! wait too long is refused here. LTS counted batches of ten; this counts jobs.
+//! The client-side submit rate limiter, a token bucket. A submit above the rate waits briefly, or is rejected
+//! if the wait would be too long. LTS counted batches of ten jobs; this limiter counts jobs.
 //!
-//! It is off unless it is asked for: the cluster defends itself with BUSY, this defends an application against itself.
+//! It is disabled by default. The cluster protects itself with BUSY; the limiter only guards against an
+//! application's own bursts.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use tokio::time::Instant;
 use super::ClientError;
 use crate::wire::{Fault, Reason};
 
-/// What may be spent at once after a pause: the jobs of one second.
+/// The burst size: after an idle period, one second's worth of jobs may be sent at once.
 const BURST: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -21,18 +22,20 @@ pub(super) struct Limiter {
     wait_at_most: Duration,
 }
 
-/// Pure: times are spans since the limiter's beginning, moved by a burst so that a new one has its burst too.
+/// The pure token bucket. Times are measured from the limiter's creation plus `BURST`, so that a new bucket
+/// starts full.
 #[derive(Debug)]
 struct Bucket {
     jobs_per_second: u32,
-    /// What was let through is paid for up to this time.
+    /// The time at which the tokens for all admitted jobs will have accrued.
     paid_until: Duration,
 }
 
 impl Bucket {
-    /// How long to wait before `jobs` may leave; the wait that would be needed if it is longer than `wait_at_most`.
+    /// Admits `jobs` and returns how long they must wait. If that is longer than `wait_at_most`, admits
+    /// nothing and returns the wait as the error.
     ///
-    /// A batch leaves as a whole as soon as what left before it is paid for; what comes after it pays.
+    /// A batch is admitted whole as soon as earlier batches are paid for. Its own cost delays later batches.
     fn take(&mut self, now: Duration, jobs: usize, wait_at_most: Duration) -> Result<Duration, Duration> {
         let paid_until = self.paid_until.max(now.saturating_sub(BURST));
         let wait = paid_until.saturating_sub(now);
@@ -52,10 +55,10 @@ impl Limiter {
         Limiter { began: Instant::now(), bucket, wait_at_most }
     }
 
-    /// Waits until `jobs` may leave.
+    /// Waits until `jobs` may be sent.
     ///
     /// # Errors
-    /// SUBMIT_LIMITED, with the time after which to try again, if the wait would be too long.
+    /// SUBMIT_LIMITED, with a retry delay, if the wait would be too long.
     pub(super) async fn admit(&self, jobs: usize) -> Result<(), ClientError> {
         let now = self.began.elapsed() + BURST;
         let taken = self.bucket.lock().take(now, jobs, self.wait_at_most);
@@ -72,7 +75,8 @@ impl Limiter {
     fn too_fast(&self, wait: Duration) -> Fault {
         let limit = self.bucket.lock().jobs_per_second;
         let message = format!(
-            "this client submits at most {limit} jobs a second, and this would wait {wait:?}; {:?} is the most",
+            "client rate limit of {limit} jobs/s exceeded: the submit would wait {wait:?}, and \
+             the maximum wait is {:?}",
             self.wait_at_most
         );
         Fault::not_applied(Reason::SubmitLimited, message).retry_after(wait)
@@ -94,11 +98,11 @@ mod tests {
         let mut bucket = bucket(10);
         let at = |ms| BURST + MS(ms);
         let waits: Vec<u128> =
-            (0..13).map(|_| bucket.take(at(0), 1, MS(500)).expect("soon").as_millis()).collect();
+            (0..13).map(|_| bucket.take(at(0), 1, MS(500)).expect("the wait is within the limit").as_millis()).collect();
         assert_eq!(waits, [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 100, 200]);
-        assert_eq!(bucket.take(at(0), 1, MS(100)), Err(MS(300)), "too long");
-        assert_eq!(bucket.take(at(250), 1, MS(100)), Ok(MS(50)), "what was refused cost nothing");
-        assert_eq!(bucket.take(at(60_000), 1, MS(0)), Ok(MS(0)), "a pause gives one burst and not more");
+        assert_eq!(bucket.take(at(0), 1, MS(100)), Err(MS(300)), "the wait exceeds the limit");
+        assert_eq!(bucket.take(at(250), 1, MS(100)), Ok(MS(50)), "a rejected submit uses no tokens");
+        assert_eq!(bucket.take(at(60_000), 1, MS(0)), Ok(MS(0)), "an idle period allows only one burst");
         assert_eq!((0..100).filter(|_| bucket.take(at(60_000), 1, MS(0)).is_ok()).count(), 10);
     }
 
@@ -124,13 +128,13 @@ mod tests {
     #[tokio::test]
     async fn what_is_too_fast_is_refused_with_the_time_to_wait() {
         let limiter = Limiter::new(1, Duration::ZERO);
-        limiter.admit(5).await.expect("a batch leaves as a whole");
-        let error = limiter.admit(1).await.expect_err("it is not paid for");
+        limiter.admit(5).await.expect("a batch is admitted whole");
+        let error = limiter.admit(1).await.expect_err("the bucket is empty");
         assert_eq!(error.reason(), Some(Reason::SubmitLimited));
         assert!(
             matches!(&error, ClientError::NotDone(fault) if fault.retry_after > Some(MS(2000))),
             "{error}"
         );
-        assert!(error.to_string().contains("at most 1 jobs a second"), "{error}");
+        assert!(error.to_string().contains("rate limit of 1 jobs/s"), "{error}");
     }
 }

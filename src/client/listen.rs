@@ -1,9 +1,13 @@
-//! LTS's JobCompletedHandler: a JobClient hears how the runs of its group's jobs ended.
+//! The feedback listener, which receives the results of finished runs. It corresponds to LTS's
+//! JobCompletedHandler.
 //!
-//! It listens at the leader and follows it. A handler that succeeds is acknowledged, one that fails is told again later,
-//! here or at another JobClient of the group. What this process has handled and hears again, since its answer was lost,
-//! it acknowledges without calling the handler a second time. Not here: that another process of the group, or the next
-//! start of this one, may hear it again: feedback comes at least once, with the same id.
+//! The listener streams from the leader and follows leader changes. Feedback is acknowledged when its handler
+//! succeeds. If the handler fails, the feedback is redelivered later, possibly to another JobClient of the
+//! group.
+//!
+//! If an acknowledgement is lost, this process acknowledges the redelivery without calling the handler again.
+//! Another process, or this one after a restart, cannot detect that duplicate: delivery is at least once,
+//! always with the same run id.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -29,25 +33,25 @@ use pb::job_client_service_client::JobClientServiceClient;
 use pb::listen_request::Message as ToCluster;
 use pb::listen_response::Message as FromCluster;
 
-/// Handlers at a time, unless told.
+/// The default number of concurrent handlers.
 const CONCURRENCY_DEFAULT: u32 = 16;
-/// The most handlers at a time: what the cluster takes as a window.
+/// The maximum number of concurrent handlers, which is the largest window that the cluster accepts.
 const CONCURRENCY_MAX: u32 = 1024;
-/// How long handlers may run on after the shutdown.
+/// How long running handlers may continue after shutdown, by default.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(25);
-/// Handled runs that are remembered against one that comes again.
+/// The number of handled runs that are remembered to detect redeliveries.
 const HANDLED_MAX: usize = 16_384;
-/// Answers that may wait to be sent: never more than are under way.
+/// The capacity of the outgoing queue. Pending acknowledgements cannot outnumber the feedback in flight.
 const QUEUE_MAX: usize = 2 * CONCURRENCY_MAX as usize;
-/// How long the cluster may take to end a stream that was closed.
+/// How long to wait for the cluster to end the stream after the client has closed its side.
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 
-/// How one run ended.
+/// The result of one finished run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Feedback(pb::Feedback);
 
 impl Feedback {
-    /// The unique id, such as `42.0/3`: what comes again has the same one.
+    /// Returns the run id, such as `42.0/3`. A redelivery has the same id, so use it for deduplication.
     pub fn run_id(&self) -> &str {
         &self.0.run_id
     }
@@ -56,12 +60,12 @@ impl Feedback {
         &self.0.job_id
     }
 
-    /// The submitter's name for the job.
+    /// Returns the task id that the job was submitted with.
     pub fn task_id(&self) -> &str {
         &self.0.task_id
     }
 
-    /// The TaskTrackers that executed it.
+    /// Returns the node group that executed the run.
     pub fn node_group(&self) -> &str {
         &self.0.node_group
     }
@@ -70,7 +74,7 @@ impl Feedback {
         &self.0.kind
     }
 
-    /// As they were submitted.
+    /// Returns the parameters that the job was submitted with.
     pub fn params(&self) -> &BTreeMap<String, String> {
         &self.0.params
     }
@@ -79,15 +83,15 @@ impl Feedback {
         self.0.success
     }
 
-    /// Why it did not succeed.
+    /// Returns the error message of a run that did not succeed.
     pub fn error(&self) -> &str {
         &self.0.error
     }
 
-    /// What the runner returned, as JSON.
+    /// Deserializes the runner's JSON result. An empty result is treated as `null`.
     ///
     /// # Errors
-    /// [`ClientError::Undecodable`] if it is not what the caller takes it for.
+    /// [`ClientError::Undecodable`] if the result is not a `T`.
     pub fn result<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
         let json: &[u8] = if self.0.result.is_empty() { b"null" } else { &self.0.result };
         serde_json::from_slice(json).map_err(|error| ClientError::Undecodable {
@@ -96,12 +100,12 @@ impl Feedback {
         })
     }
 
-    /// Which try this is, from 1; it grows with each handler that failed.
+    /// Returns the delivery attempt, starting at 1. It increases after each handler failure.
     pub fn attempt(&self) -> u32 {
         self.0.attempt
     }
 
-    /// All that was told.
+    /// Returns the complete protocol message.
     pub fn message(&self) -> &pb::Feedback {
         &self.0
     }
@@ -109,8 +113,8 @@ impl Feedback {
 
 type Handler = Arc<dyn Fn(Feedback) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
-/// A JobClient that is about to listen for a group.
-#[must_use = "nothing is heard before run_until"]
+/// A configured feedback listener. Start it with [`Listen::run_until`].
+#[must_use = "the listener does nothing until `run_until` is awaited"]
 pub struct Listen {
     client: JobClient,
     group: String,
@@ -127,7 +131,8 @@ impl fmt::Debug for Listen {
 }
 
 impl JobClient {
-    /// Hears how the runs of the jobs ended that were submitted with `feedback_to(group)`, and calls `handler` for each.
+    /// Creates a listener that calls `handler` for each finished run of the jobs submitted with
+    /// `feedback_to(group)`.
     ///
     /// ```no_run
     /// use raftsman::client::Feedback;
@@ -163,13 +168,14 @@ impl JobClient {
 }
 
 impl Listen {
-    /// How many handlers run at a time: 1 to 1,024; 16 unless told.
+    /// Sets the number of handlers that run concurrently: 1 to 1,024. Default: 16.
     pub fn concurrency(mut self, handlers: u32) -> Listen {
         self.concurrency = handlers;
         self
     }
 
-    /// How long handlers may run on after the shutdown; what has not ended by then is told to somebody else.
+    /// Sets how long running handlers may continue after shutdown. Feedback that is still unhandled then is
+    /// redelivered. Default: 25 s.
     pub fn drain_timeout(mut self, timeout: Duration) -> Listen {
         self.drain_timeout = timeout;
         self
@@ -182,13 +188,14 @@ impl Listen {
         self
     }
 
-    /// Listens until `shutdown` is ready, then lets the handlers that run end, and acknowledges them.
+    /// Listens until `shutdown` completes, then waits for running handlers and acknowledges their feedback.
     ///
     /// # Errors
-    /// If what was configured is wrong. A cluster that cannot be reached is no error: it is waited for.
+    /// If the configuration is invalid. An unreachable cluster is not an error: the listener keeps
+    /// reconnecting.
     pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), ClientError> {
         if !(1..=CONCURRENCY_MAX).contains(&self.concurrency) {
-            let problem = format!("is {}; 1 to {CONCURRENCY_MAX}", self.concurrency);
+            let problem = format!("is {}; must be 1 to {CONCURRENCY_MAX}", self.concurrency);
             return Err(FieldError::new("concurrency", problem).into());
         }
         let drain_timeout = self.drain_timeout;
@@ -197,7 +204,7 @@ impl Listen {
             Err(wrong) = hearing.forever() => return Err(wrong),
             () = shutdown => {}
         }
-        // What has not ended in time is heard by another, or by the next start.
+        // Feedback that is not handled in time is redelivered to another listener, or after a restart.
         let _late = tokio::time::timeout(drain_timeout, hearing.finish()).await;
         Ok(())
     }
@@ -210,7 +217,7 @@ struct Stream {
     responses: Streaming<pb::ListenResponse>,
 }
 
-/// What became of a handler.
+/// The outcome of one handler call.
 struct Handled {
     run_id: String,
     attempt: u32,
@@ -221,7 +228,7 @@ struct Hearing {
     listen: Listen,
     stream: Option<Stream>,
     running: JoinSet<Handled>,
-    /// Runs whose handlers are under way.
+    /// The runs whose handlers are running.
     in_hand: BTreeSet<String>,
     handled: Remembered,
     backoff: Backoff,
@@ -229,7 +236,7 @@ struct Hearing {
     denial_logged: bool,
 }
 
-/// The last runs that were handled.
+/// The ids of the most recently handled runs.
 #[derive(Default)]
 struct Remembered {
     runs: BTreeSet<String>,
@@ -256,7 +263,7 @@ impl Hearing {
         Hearing { listen, stream: None, running, in_hand, handled, backoff, denial_logged: false }
     }
 
-    /// Ends only when the cluster refuses it for good. May be dropped at any await.
+    /// Listens and reconnects until the cluster rejects the listener permanently. Cancel-safe.
     async fn forever(&mut self) -> Result<(), ClientError> {
         loop {
             match self.once().await {
@@ -281,7 +288,7 @@ impl Hearing {
         }
     }
 
-    /// Handlers go on while nobody is connected.
+    /// Waits for the backoff delay, and keeps collecting finished handlers meanwhile.
     async fn pause(&mut self) {
         let pause = tokio::time::sleep(self.backoff.next_delay());
         tokio::pin!(pause);
@@ -293,7 +300,7 @@ impl Hearing {
         }
     }
 
-    /// Opens a stream if none is open, then does what comes next.
+    /// Opens a stream if none is open. Otherwise handles the next event.
     async fn once(&mut self) -> Result<(), Status> {
         let Some(stream) = &mut self.stream else {
             self.stream = Some(open(&self.listen).await?);
@@ -304,7 +311,7 @@ impl Hearing {
         tokio::select! {
             told = target.hear(stream.responses.message()) => match told?? {
                 Some(told) => self.hear(told),
-                None => return Err(Status::unavailable("the jobtracker ended the stream")),
+                None => return Err(Status::unavailable("the JobTracker closed the stream")),
             },
             Some(ended) = self.running.join_next() => self.ended(ended.ok()),
             () = caller.another_leads(&target) => self.stream = None,
@@ -329,20 +336,20 @@ impl Hearing {
             return self.answer(vec![told.run_id], Vec::new());
         }
         if !self.in_hand.insert(told.run_id.clone()) {
-            // It is told again while its handler runs, whose end is the answer.
+            // This is a redelivery while the handler is still running. That handler's outcome covers it.
             return;
         }
         let (run_id, attempt) = (told.run_id.clone(), told.attempt);
         let handler = Arc::clone(&self.listen.handler);
         self.running.spawn(async move {
-            // Also what comes before the handler's first await may panic.
+            // The handler is called inside the future, so that a panic before its first await is caught too.
             let handling = AssertUnwindSafe(async move { handler(Feedback(told)).await }).catch_unwind();
             let outcome = handling.await.unwrap_or_else(|_| Err("the handler panicked".into()));
             Handled { run_id, attempt, outcome }
         });
     }
 
-    /// Answers one handler, and those that have ended with it.
+    /// Reports the outcome of `first` and of all other handlers that have finished.
     fn ended(&mut self, first: Option<Handled>) {
         let more = std::iter::from_fn(|| self.running.try_join_next()).filter_map(Result::ok);
         let ended: Vec<Handled> = first.into_iter().chain(more).collect();
@@ -354,20 +361,22 @@ impl Hearing {
         self.answer(heard, failures);
     }
 
-    /// Without a stream the answer is lost; it is told again, and then answered.
+    /// Sends acknowledgements and failures. Without a stream they are dropped, and the cluster redelivers the
+    /// feedback.
     fn answer(&mut self, run_ids: Vec<String>, failures: Vec<pb::FeedbackFailure>) {
         let heard = (!run_ids.is_empty()).then_some(ToCluster::Heard(pb::FeedbackHeard { run_ids }));
         let failed = (!failures.is_empty()).then_some(ToCluster::Failed(pb::FeedbackFailed { failures }));
         for message in heard.into_iter().chain(failed) {
             let Some(stream) = &self.stream else { return };
             if stream.queue.try_send(pb::ListenRequest { message: Some(message) }).is_err() {
-                // It stands still or has ended: a new one hears again what was not answered.
+                // The stream is stalled or closed. Unacknowledged feedback is redelivered on the next one.
                 self.stream = None;
             }
         }
     }
 
-    /// Takes nothing new, waits for the handlers, and for their answers to arrive.
+    /// Stops taking feedback, and waits until the running handlers have finished and their outcomes are
+    /// delivered.
     async fn finish(mut self) {
         while let Some(ended) = self.running.join_next().await {
             self.ended(ended.ok());
@@ -379,7 +388,7 @@ impl Hearing {
     }
 }
 
-/// What is acknowledged, and what is to be told again: only a handler that succeeded has heard.
+/// Splits outcomes into acknowledgements and failures. Only a successful handler is acknowledged.
 fn answers(ended: Vec<Handled>) -> (Vec<String>, Vec<pb::FeedbackFailure>) {
     let (mut heard, mut failures) = (Vec::new(), Vec::new());
     for Handled { run_id, attempt, outcome } in ended {
@@ -397,7 +406,7 @@ fn is_denial(fault: &Fault) -> bool {
     matches!(fault.reason, Reason::Unauthenticated | Reason::PermissionDenied)
 }
 
-/// Waits until a JobTracker rejects the link's token.
+/// Waits until a JobTracker rejects the connection's token.
 async fn denial(link: &Link) -> Fault {
     loop {
         let fault = link.refused().await;
@@ -422,7 +431,7 @@ async fn open(listen: &Listen) -> Result<Stream, Status> {
         window: listen.concurrency,
     };
     let hello = pb::ListenRequest { message: Some(ToCluster::Hello(hello)) };
-    queue.try_send(hello).map_err(|_| Status::internal("an empty queue takes a hello"))?;
+    queue.try_send(hello).map_err(|_| Status::internal("failed to queue the hello message"))?;
     let mut client =
         JobClientServiceClient::new(target.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     match async { target.hear(client.listen(ReceiverStream::new(requests))).await? }.await {

@@ -1,4 +1,4 @@
-//! The job log as it grows, at whichever JobTracker leads: each line once, across a change of leadership too.
+//! Follows the job log at the leader. Each line is delivered once, even across leader changes.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use crate::link::{Backoff, MESSAGE_BYTES_MAX, Target};
 use crate::wire::pb::job_service_client::JobServiceClient;
 use crate::wire::{Fault, Reason, is_connection_lost, pb};
 
-/// A JobTracker that is silent for longer is left for another one: it says something every three seconds.
+/// The stream is reopened after this long without a message. A healthy JobTracker sends one every three
+/// seconds.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// Follows the job log. See [`JobClient::tail_logs`].
@@ -23,7 +24,8 @@ pub struct LogTail {
 }
 
 impl JobClient {
-    /// Follows the job log: the lines that match, from now on or after a token, in the order of the log.
+    /// Follows the job log, returning the lines that match `filter` in log order. An empty `token` starts
+    /// with new lines; a token from [`LogTail::token`] resumes after that position.
     pub fn tail_logs(&self, filter: pb::LogFilter, token: impl Into<String>) -> LogTail {
         let request = pb::TailLogsRequest { filter: Some(filter), token: token.into() };
         LogTail { client: self.clone(), request, stream: None, backoff: Backoff::seeded(fastrand::u64(..)) }
@@ -31,18 +33,20 @@ impl JobClient {
 }
 
 impl LogTail {
-    /// After what to go on, in another process too; empty before the first [`LogTail::next`].
+    /// Returns a token for resuming at the current position, also in another process. Before the first
+    /// [`LogTail::next`], it is the token that the tail was created with.
     pub fn token(&self) -> &str {
         &self.request.token
     }
 
-    /// The next lines, or that some were missed; also an empty message now and then, and the first one is. When the
-    /// JobTracker goes, it goes on at the next one: no line comes twice, and none is left out without being told.
+    /// Returns the next lines, or a notice that lines were missed. The first message is empty, and empty
+    /// messages also arrive periodically. If the JobTracker fails, the tail resumes at another one without
+    /// duplicates or unreported gaps.
     ///
-    /// Dropped, it may be called again.
+    /// This method is cancel-safe.
     ///
     /// # Errors
-    /// If the filter is wrong, or no JobTracker answers within the client's patience.
+    /// If the filter is invalid, or no JobTracker responds within the request timeout.
     pub async fn next(&mut self) -> Result<pb::TailLogsResponse, ClientError> {
         let mut deadline = self.client.0.caller.deadline();
         loop {
@@ -55,7 +59,7 @@ impl LogTail {
                 Err(fault) => fault,
             };
             if self.stream.take().is_some() {
-                // It was well until now.
+                // The stream worked until now, so reconnecting gets a full request timeout.
                 deadline = self.client.0.caller.deadline();
             }
             if !fault.reason.is_retryable() {
@@ -117,5 +121,5 @@ impl LogTail {
 }
 
 fn silent() -> Fault {
-    Fault::not_applied(Reason::NoJobTracker, "the jobtracker that told the log is gone")
+    Fault::not_applied(Reason::NoJobTracker, "lost the job log stream from the JobTracker")
 }

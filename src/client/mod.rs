@@ -1,4 +1,4 @@
-//! The JobClient of the SDK: submits, cancels and reads jobs, at whichever JobTracker leads.
+//! The JobClient of the Rust SDK. It submits, manages and reads jobs, and follows the cluster's leader.
 //!
 //! ```no_run
 //! # #[derive(serde::Serialize, serde::Deserialize)] struct ShipOrder { order_id: u64 }
@@ -10,9 +10,9 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Every mutating call has a sequence in a client session, so that it may be repeated, here and across a failover, and
-//! is done once. An error says whether the call was surely not done or may have been. With a
-//! [FailStore](FailStoreOptions) a submission that nobody answers is saved on disk and sent later.
+//! Every mutating call has a sequence number within a client session, so it is applied once even if it is
+//! retried across a failover. An error shows whether the call was definitely not applied or may have been.
+//! With a [FailStore](FailStoreOptions), jobs submitted during an outage are saved on disk and sent later.
 
 mod acts;
 mod batches;
@@ -64,9 +64,10 @@ use pb::job_service_client::JobServiceClient;
 use sequences::{Sequences, mutate};
 use submitter::Submitter;
 
-/// One question of a long wait.
+/// The maximum duration of one long poll in [`JobClient::wait`].
 const WAIT_SLICE: Duration = Duration::from_secs(20);
-/// Talks to a cluster. Cloning is cheap; the connections end with the last clone.
+/// A client of a Raftsman cluster. Cloning is cheap, and the connections close when the last clone is
+/// dropped.
 #[derive(Clone, Debug)]
 pub struct JobClient(Arc<Inner>);
 
@@ -77,10 +78,10 @@ struct Inner {
     batches: Arc<Batches>,
     submitter: Submitter,
     limiter: Option<Limiter>,
-    /// Sends what is saved, as long as the client lives.
+    /// The task that sends saved jobs. It is aborted when the client is dropped.
     _replaying: Option<AbortOnDropHandle<()>>,
     node_group: String,
-    /// Names this start of this client in task ids that are made.
+    /// A random id of this client instance, used in generated task ids.
     start_number: u64,
     task_ids: AtomicU64,
 }
@@ -90,42 +91,44 @@ fn jobs(via: Via) -> JobServiceClient<Via> {
 }
 
 impl JobClient {
+    /// Returns a builder with the default options.
     pub fn builder() -> JobClientBuilder {
         JobClientBuilder::default()
     }
 
-    /// Connects to the JobTrackers of RAFTSMAN_ADDR, else `127.0.0.1:5870`.
+    /// Connects to the JobTrackers in RAFTSMAN_ADDR, or to `127.0.0.1:5870` if that is not set.
     ///
     /// # Errors
-    /// As [`JobClientBuilder::connect`].
+    /// See [`JobClientBuilder::connect`].
     pub async fn from_env() -> Result<JobClient, ClientError> {
         JobClient::builder().connect().await
     }
 
-    /// Connects to some JobTrackers: `host:port`, with commas between.
+    /// Connects to a comma-separated list of JobTrackers, each given as `host:port`.
     ///
     /// # Errors
-    /// As [`JobClientBuilder::connect`].
+    /// See [`JobClientBuilder::connect`].
     pub async fn connect(addresses: impl Into<String>) -> Result<JobClient, ClientError> {
         JobClient::builder().addresses(addresses).connect().await
     }
 
-    /// Says what to run; awaiting it submits it.
+    /// Prepares a job with a typed payload, which is encoded as JSON. Await the returned value to submit the
+    /// job.
     pub fn submit<P: Payload>(&self, payload: P) -> Submit {
         Submit::typed(self.clone(), &payload)
     }
 
-    /// Says what to run as bytes of a kind; awaiting it submits it.
+    /// Prepares a job with the given kind and payload bytes. Await the returned value to submit the job.
     pub fn submit_raw(&self, kind: impl Into<String>, payload: impl Into<Bytes>) -> Submit {
         Submit::raw(self.clone(), kind.into(), payload.into())
     }
 
-    /// Submits a job that is written out in full; awaiting it submits it.
+    /// Prepares a job from a complete specification. Await the returned value to submit the job.
     pub fn submit_job(&self, job: pb::Job) -> Submit {
         Submit::whole(self.clone(), job)
     }
 
-    /// Submits many jobs in batches of up to 1,000; each has its own answer, in the same order.
+    /// Submits jobs in batches of up to 1,000, and returns one result per job in the same order.
     pub async fn submit_all(
         &self,
         submits: impl IntoIterator<Item = Submit>,
@@ -140,7 +143,7 @@ impl JobClient {
         let mut answers = answers.into_iter();
         let mut answer = |wrong: Option<ClientError>| match wrong {
             Some(error) => Err(error),
-            None => answers.next().expect("each right job was submitted"),
+            None => answers.next().expect("every valid job has a result"),
         };
         wrong.into_iter().map(&mut answer).collect()
     }
@@ -169,23 +172,24 @@ impl JobClient {
         admitted
     }
 
-    /// What this client did since it started.
+    /// Returns the counters since this client was created.
     pub fn counters(&self) -> ClientCounters {
         self.0.batches.tally.read()
     }
 
-    /// The counters, and how full the FailStore is, as Prometheus scrapes them: for an endpoint of your own.
+    /// Renders the counters and the FailStore usage in the Prometheus text format, for your own metrics
+    /// endpoint.
     pub fn prometheus(&self) -> String {
         counters::prometheus(&self.counters(), self.fail_store_stats().as_ref())
     }
 
-    /// How full the FailStore is; `None` without one.
+    /// Returns the FailStore usage, or `None` if the client has no FailStore.
     pub fn fail_store_stats(&self) -> Option<FailStoreStats> {
         self.0.batches.keeper.as_ref().map(Keeper::stats)
     }
 
-    /// What was saved and will not be sent: the cluster refused it, or no longer knows whether it was done. Empty without
-    /// a FailStore.
+    /// Returns the saved jobs that will not be sent, because the cluster rejected them or their outcome is
+    /// unknown. The list is empty if the client has no FailStore.
     ///
     /// # Errors
     /// If the FailStore cannot be read.
@@ -196,7 +200,7 @@ impl JobClient {
         }
     }
 
-    /// Forgets a dead letter; whether there was one.
+    /// Deletes a dead letter, and returns whether it existed.
     ///
     /// # Errors
     /// If the FailStore cannot be written.
@@ -207,8 +211,8 @@ impl JobClient {
         }
     }
 
-    /// Sends a dead letter again, behind what waits and as a new request; whether there was one. If it
-    /// [may have been done](DeadLetter::maybe_done), look for the job first.
+    /// Queues a dead letter as a new submission behind the waiting jobs, and returns whether it existed. If
+    /// it [may have been accepted](DeadLetter::maybe_done), look up the job first to avoid a duplicate.
     ///
     /// # Errors
     /// If the FailStore is full or cannot be written.
@@ -219,17 +223,18 @@ impl JobClient {
         }
     }
 
-    /// Waits until the FailStore has sent all that waits; at once without one.
+    /// Waits until no job is waiting in the FailStore. Returns immediately if the client has no FailStore.
     pub async fn fail_store_drained(&self) {
         if let Some(keeper) = &self.0.batches.keeper {
             keeper.drained().await;
         }
     }
 
-    /// Changes a live job: its next revision. What was not dispatched takes it in place, what executes keeps its own.
+    /// Updates an active job, creating its next revision. Runs that have not been dispatched use the new
+    /// revision; running executions keep the old one.
     ///
     /// # Errors
-    /// If a field is wrong or cannot be changed, or nothing answers in time.
+    /// If a field is invalid or cannot be changed, or the request times out.
     pub async fn update(
         &self,
         job: impl Into<JobRef>,
@@ -248,10 +253,10 @@ impl JobClient {
         Ok(update::answer(self.mutate(call).await?))
     }
 
-    /// Cancels a job and says exactly what that meant.
+    /// Cancels a job, and returns the effect that the request had.
     ///
     /// # Errors
-    /// If the cluster cannot be asked; whether it was done is told apart.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn cancel(&self, job: impl Into<JobRef>) -> Result<CancelAnswer, ClientError> {
         let target = match job.into() {
             JobRef::Id(id) => pb::cancel_request::Target::JobId(id),
@@ -267,10 +272,11 @@ impl JobClient {
         Ok(handle::cancel_answer(self.mutate(call).await?))
     }
 
-    /// Tells the TaskTracker that executes a run to stop it: asked, then killed; there is no further attempt.
+    /// Terminates an executing run. Its TaskTracker asks it to stop and kills it after a grace period. The
+    /// run is not retried.
     ///
     /// # Errors
-    /// If the cluster cannot be asked; whether it was done is told apart.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn terminate(&self, run_id: &str, reason: &str) -> Result<pb::TerminateResponse, ClientError> {
         let call = |via, idempotency| {
             let request = pb::TerminateRequest { run_id: run_id.into(), reason: reason.into(), idempotency };
@@ -279,18 +285,18 @@ impl JobClient {
         self.mutate(call).await
     }
 
-    /// Runs a finished run again, as a new run of its job.
+    /// Retries a finished run as a new run of its job.
     ///
     /// # Errors
-    /// If the cluster cannot be asked; whether it was done is told apart.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn retry(&self, run_id: &str) -> Result<pb::RetryResponse, ClientError> {
         self.retry_with(pb::RetryRequest { run_id: run_id.into(), ..Default::default() }).await
     }
 
-    /// Runs the last dead run of a job again, as a new run.
+    /// Retries the last dead run of a job as a new run.
     ///
     /// # Errors
-    /// If the cluster cannot be asked; whether it was done is told apart.
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     pub async fn retry_last_dead(&self, job: impl Into<JobRef>) -> Result<pb::RetryResponse, ClientError> {
         use pb::retry_request::LastDeadOf;
         let last_dead_of = Some(match job.into() {
@@ -308,10 +314,10 @@ impl JobClient {
         self.mutate(call).await
     }
 
-    /// Reads a job, linearizable.
+    /// Returns a job, using a linearizable read.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] with JOB_NOT_FOUND if there is none.
+    /// [`ClientError::Refused`] with JOB_NOT_FOUND if the job does not exist.
     pub async fn get(&self, job: impl Into<JobRef>) -> Result<pb::StoredJob, ClientError> {
         let target = match job.into() {
             JobRef::Id(id) => pb::get_job_request::Target::JobId(id),
@@ -323,46 +329,46 @@ impl JobClient {
         Ok(self.get_job(request).await?.job.unwrap_or_default())
     }
 
-    /// Reads a job with what the answer reflects.
+    /// Returns a job at the requested consistency, with the log position that the read reflects.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] with JOB_NOT_FOUND if there is none.
+    /// [`ClientError::Refused`] with JOB_NOT_FOUND if the job does not exist.
     pub async fn get_job(&self, request: pb::GetJobRequest) -> Result<pb::GetJobResponse, ClientError> {
         let whom = Whom::of(request.consistency);
         self.read_from(whom, request, async |via, request| jobs(via).get_job(request).await).await
     }
 
-    /// Reads one page of jobs.
+    /// Returns one page of jobs.
     ///
     /// # Errors
-    /// If the cluster cannot be asked or the page token is wrong.
+    /// If the cluster is unavailable or the page token is invalid.
     pub async fn list_jobs(&self, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ClientError> {
         let whom = Whom::of(request.consistency);
         self.read_from(whom, request, async |via, request| jobs(via).list_jobs(request).await).await
     }
 
-    /// Reads one page of a job's ledger.
+    /// Returns one page of a job's run history.
     ///
     /// # Errors
-    /// If the cluster cannot be asked or the page token is wrong.
+    /// If the cluster is unavailable or the page token is invalid.
     pub async fn list_runs(&self, request: pb::ListRunsRequest) -> Result<pb::ListRunsResponse, ClientError> {
         let whom = Whom::of(request.consistency);
         self.read_from(whom, request, async |via, request| jobs(via).list_runs(request).await).await
     }
 
-    /// Counts what is in the queues, by node group; of one, or of all if it is empty.
+    /// Returns the queue sizes of a node group. An empty `node_group` selects all groups.
     ///
     /// # Errors
-    /// If the cluster cannot be asked.
+    /// If the cluster is unavailable.
     pub async fn count_jobs(&self, node_group: &str) -> Result<pb::CountJobsResponse, ClientError> {
         let request = pb::CountJobsRequest { node_group: node_group.into(), consistency: 0 };
         self.read(request, async |via, request| jobs(via).count_jobs(request).await).await
     }
 
-    /// Reads one page of a search through the job log.
+    /// Searches the job log and returns one page of matches.
     ///
     /// # Errors
-    /// If the cluster cannot be asked, or a filter or the page token is wrong.
+    /// If the cluster is unavailable, or a filter or the page token is invalid.
     pub async fn search_logs(
         &self,
         request: pb::SearchLogsRequest,
@@ -371,19 +377,20 @@ impl JobClient {
         self.read_from(whom, request, async |via, request| jobs(via).search_logs(request).await).await
     }
 
-    /// Reads one page of a job log.
+    /// Returns one page of a job's log.
     ///
     /// # Errors
-    /// If the cluster cannot be asked or the page token is wrong.
+    /// If the cluster is unavailable or the page token is invalid.
     pub async fn logs(&self, request: pb::GetLogsRequest) -> Result<pb::GetLogsResponse, ClientError> {
         let whom = Whom::of(request.consistency);
         self.read_from(whom, request, async |via, request| jobs(via).get_logs(request).await).await
     }
 
-    /// Waits until a job (`42.0`) or a run (`42.0/3`) is final; no longer than `timeout` if one is given.
+    /// Waits until a job (`42.0`) or a run (`42.0/3`) reaches a final state. A `timeout` of `None` waits
+    /// indefinitely.
     ///
     /// # Errors
-    /// [`ClientError::NotDone`] with DEADLINE_EXCEEDED when the timeout comes first.
+    /// [`ClientError::NotDone`] with DEADLINE_EXCEEDED if the timeout expires first.
     pub async fn wait(&self, id: &str, timeout: Option<Duration>) -> Result<pb::WaitResponse, ClientError> {
         let until = timeout.map(|timeout| Instant::now() + timeout);
         let target = match id.contains('/') {
@@ -401,16 +408,17 @@ impl JobClient {
             }
             if left.is_zero() {
                 let message =
-                    format!("{id} goes on: it is not final within {:?}", timeout.unwrap_or_default());
+                    format!("{id} did not finish within {:?} and is still active", timeout.unwrap_or_default());
                 return Err(ClientError::NotDone(Fault::not_applied(Reason::DeadlineExceeded, message)));
             }
         }
     }
 
-    /// Makes a call that changes nothing, at whichever JobTracker leads: for services without a method here.
+    /// Makes a read-only gRPC call at the leader, with retries. Use it for RPCs that have no method on this
+    /// client.
     ///
     /// # Errors
-    /// If the cluster refuses or cannot be asked.
+    /// If the cluster rejects the request or is unavailable.
     pub async fn read<Q: Clone, T>(
         &self,
         request: Q,
@@ -433,10 +441,12 @@ impl JobClient {
         })
     }
 
-    /// Makes any call that is safe to repeat, at whichever JobTracker leads: for services without a method here.
+    /// Makes an idempotent gRPC call at the leader, with retries. Use it for RPCs that have no method on this
+    /// client.
     ///
     /// # Errors
-    /// If the cluster refuses or cannot be asked; whether it may have been done is told apart.
+    /// If the cluster rejects the request or is unavailable. The variant shows whether the request may have
+    /// been applied.
     pub async fn call<Q: Clone, T>(
         &self,
         request: Q,
@@ -446,7 +456,7 @@ impl JobClient {
         caller.call(caller.deadline(), |via| call(via, request.clone())).await
     }
 
-    /// Who leads, as far as is known now.
+    /// Returns the client's current view of the leader and of its connection.
     pub fn view(&self) -> View {
         self.0.caller.link.watch().borrow().clone()
     }
@@ -466,7 +476,7 @@ impl JobClient {
         self.0.node_group.clone()
     }
 
-    /// A task id that no other submit has. They sort as they were made, which costs the cluster's disk least.
+    /// Generates a unique task id. The ids sort in creation order, which minimizes the cluster's disk writes.
     fn fresh_task_id(&self) -> String {
         let number = self.0.task_ids.fetch_add(1, Ordering::Relaxed);
         format!("{:016x}-{number:06x}", self.0.start_number)

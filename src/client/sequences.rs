@@ -1,5 +1,5 @@
-//! The client session: opened at the first mutating call, and a sequence number for each of them, so that a repeated
-//! call is done once.
+//! The client session. It is opened by the first mutating call and gives each such call a sequence number,
+//! which lets the cluster deduplicate retries.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,15 +16,16 @@ use crate::link::Backoff;
 use crate::wire::{Reason, pb};
 use pb::job_service_client::JobServiceClient;
 
-/// Calls under way at a time, whatever the cluster's window: more would only wait there.
+/// The maximum number of calls in flight, even if the cluster's window is larger. Further calls would only
+/// queue at the server.
 const UNDER_WAY_MAX: u32 = 64;
-/// How often a client session is opened anew for one call.
+/// How many times one call may open a new client session.
 const REOPENS_MAX: u32 = 2;
 
 #[derive(Debug)]
 pub(super) struct Sequences {
     identity: Identity,
-    /// Held while a session is opened, so that one is opened.
+    /// The lock is held while a session is being opened, so that concurrent calls share one session.
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
 }
 
@@ -32,11 +33,11 @@ pub(super) struct Sequences {
 struct Session {
     client_id: String,
     window: Arc<Semaphore>,
-    /// The last number that was given out.
+    /// The last sequence number that was assigned.
     last: AtomicU64,
 }
 
-/// The right to make one mutating call, until it is dropped.
+/// A sequence number for one mutating call. It occupies a slot in the session's window until it is dropped.
 #[derive(Debug)]
 pub(super) struct Ticket {
     session: Arc<Session>,
@@ -60,7 +61,7 @@ impl Sequences {
         Ok(Ticket { session, sequence, _room: room })
     }
 
-    /// The cluster does not know this session any more: the next call opens another.
+    /// Discards a session that the cluster no longer has, so that the next call opens a new one.
     pub(super) async fn forget(&self, client_id: &str) {
         let mut session = self.session.lock().await;
         if session.as_ref().is_some_and(|session| session.client_id == client_id) {
@@ -81,12 +82,13 @@ impl Sequences {
             let request = request.clone();
             async move { JobServiceClient::new(via).open_client(request).await }
         };
-        // A session more or less is no harm, and the call itself was not made yet.
+        // An extra session is harmless, and the caller's request has not been sent yet, so the outcome is not
+        // unknown.
         let opened = caller.call(deadline, open).await.map_err(|error| match error {
             ClientError::Unknown(fault) => ClientError::NotDone(fault),
             other => other,
         })?;
-        let room = usize::try_from(opened.window.clamp(1, UNDER_WAY_MAX)).expect("at most 64");
+        let room = usize::try_from(opened.window.clamp(1, UNDER_WAY_MAX)).expect("the window is clamped to 64");
         let (client_id, window) = (opened.client_id, Arc::new(Semaphore::new(room)));
         let opened = Arc::new(Session { client_id, window, last: AtomicU64::new(0) });
         Ok(Arc::clone(session.insert(opened)))
@@ -103,11 +105,12 @@ impl Ticket {
     }
 }
 
-/// Makes a mutating call with a sequence of its own; opens another client session when the cluster forgot this one.
-/// What the call went under is returned too, if it got so far.
+/// Makes a mutating call with its own sequence number, and opens a new client session if the current one has
+/// expired. Also returns the idempotency key, if one was assigned.
 ///
-/// A call that was rejected with BUSY and surely not applied gives up its ticket while it waits. Otherwise it would block other
-/// calls, and they could push its sequence number out of the window that the cluster remembers.
+/// A call that was rejected with BUSY and definitely not applied releases its ticket while it waits.
+/// Otherwise it would block other calls, and they could push its sequence number out of the cluster's
+/// deduplication window.
 pub(super) async fn mutate<T, Calling>(
     caller: &Caller,
     sequences: &Sequences,
@@ -134,7 +137,7 @@ where
     }
 }
 
-/// Whether the cluster rejected a call with BUSY and surely did not apply it.
+/// Whether the cluster rejected a call with BUSY and definitely did not apply it.
 pub(super) fn is_busy(error: &ClientError) -> bool {
     matches!(error, ClientError::NotDone(fault) if fault.reason == Reason::Busy)
 }

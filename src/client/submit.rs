@@ -1,4 +1,4 @@
-//! A submit on its way: what is said about a job, one method a field, sent when it is awaited.
+//! The builder for one job. It has one method per option, and submits the job when it is awaited.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -12,22 +12,23 @@ use crate::domain::{
 };
 use crate::wire::{JSON, Payload, duration, pb};
 
-/// How often and when a run is tried again.
+/// Constructors for common retry policies. Pass the result to [`Submit::retry`].
 #[derive(Debug)]
 pub struct Retry;
 
 impl Retry {
-    /// `retries` more attempts, each after LTS's 30 s.
+    /// Retries up to `retries` times, with LTS's default delay of 30 s.
     pub fn times(retries: u32) -> RetryPolicy {
         RetryPolicy { retries_max: retries, ..RetryPolicy::default() }
     }
 
-    /// `retries` more attempts, each after `delay`.
+    /// Retries up to `retries` times, with a fixed `delay`.
     pub fn fixed(retries: u32, delay: Duration) -> RetryPolicy {
         RetryPolicy { retries_max: retries, backoff: Backoff::Fixed(delay.into()) }
     }
 
-    /// `retries` more attempts after 1 s, 2 s, 4 s and so on up to an hour, less up to a fifth by chance.
+    /// Retries up to `retries` times with exponential backoff: 1 s, 2 s, 4 s and so on, up to one hour.
+    /// Jitter shortens each delay by up to 20%.
     pub fn exponential(retries: u32) -> RetryPolicy {
         let (initial, max) = (Millis::from_secs(1), Millis::from_secs(3600));
         RetryPolicy {
@@ -37,12 +38,12 @@ impl Retry {
     }
 }
 
-/// A job that is not submitted yet: awaiting it submits it.
+/// A job that has not been submitted yet. Set its options, then await it to submit it.
 #[derive(Debug)]
-#[must_use = "a job is submitted when this is awaited"]
+#[must_use = "the job is not submitted until this is awaited"]
 pub struct Submit {
     client: JobClient,
-    /// Behind a pointer, since each method moves it.
+    /// Boxed, because every builder method moves `self`.
     job: Box<pb::Job>,
     wrong: Option<FieldError>,
 }
@@ -51,7 +52,7 @@ impl Submit {
     pub(super) fn typed<P: Payload>(client: JobClient, payload: &P) -> Submit {
         let json = serde_json::to_vec(payload);
         let wrong =
-            json.as_ref().err().map(|error| FieldError::new("payload", format!("is not JSON: {error}")));
+            json.as_ref().err().map(|error| FieldError::new("payload", format!("cannot be encoded as JSON: {error}")));
         let submit = Submit::raw(client, P::KIND.into(), json.unwrap_or_default().into());
         Submit { wrong, ..submit.content_type(JSON) }
     }
@@ -69,7 +70,7 @@ impl Submit {
         Submit { client, job, wrong: None }
     }
 
-    /// The job as it travels; a task id is made for one that has none.
+    /// Returns the job to send, with a generated task id if none was set.
     pub(super) fn into_job(mut self) -> Result<Box<pb::Job>, ClientError> {
         if let Some(wrong) = self.wrong {
             return Err(wrong.into());
@@ -80,114 +81,122 @@ impl Submit {
         Ok(self.job)
     }
 
-    /// The submitter's own name of the job, unique in its node group while it lives. Else one is made.
+    /// Sets your own id for the job. It is unique among the active jobs of the node group. Default: a
+    /// generated id.
     pub fn task_id(mut self, task_id: impl Into<String>) -> Submit {
         self.job.task_id = task_id.into();
         self
     }
 
-    /// The TaskTrackers that may run it; else the client's default.
+    /// Sets the node group whose TaskTrackers run the job. Default: the client's node group.
     pub fn node_group(mut self, node_group: impl Into<String>) -> Submit {
         self.job.node_group = node_group.into();
         self
     }
 
-    /// The payload's media type.
+    /// Sets the payload's media type. Default: JSON for a typed payload, and none for a raw one.
     pub fn content_type(mut self, content_type: impl Into<String>) -> Submit {
         self.job.content_type = content_type.into();
         self
     }
 
+    /// Adds a parameter for the runner, replacing any earlier value of the same name.
     pub fn param(mut self, name: impl Into<String>, value: impl Into<String>) -> Submit {
         self.job.params.insert(name.into(), value.into());
         self
     }
 
-    /// Like a param for whoever runs the job, and shown to nobody else.
+    /// Adds a parameter that only the runner can read. The API and the console do not show its value.
     pub fn secret_param(mut self, name: impl Into<String>, value: impl Into<String>) -> Submit {
         self.job.secret_params.insert(name.into(), value.into());
         self
     }
 
-    /// A JobClient that listens for `group` shall hear how each run ended: [`JobClient::listen`].
+    /// Requests feedback: the result of each run is delivered to a JobClient that listens for `group` with
+    /// [`JobClient::listen`]. Default: no feedback.
     pub fn feedback_to(mut self, group: impl Into<String>) -> Submit {
         (self.job.submit_node_group, self.job.need_feedback) = (group.into(), true);
         self
     }
 
-    /// Smaller runs first; 100 unless given.
+    /// Sets the priority. Jobs with smaller values run first. Default: 100.
     pub fn priority(mut self, priority: i32) -> Submit {
         self.job.priority = Some(priority);
         self
     }
 
-    /// Runs it once, not before `at`.
+    /// Runs the job once, no earlier than `at`.
     pub fn run_at(self, at: Timestamp) -> Submit {
         self.schedule(Schedule::TriggerTime(at))
     }
 
-    /// Runs it once, not before `delay` after the cluster received it.
+    /// Runs the job once, no earlier than `delay` after the cluster receives it.
     pub fn run_in(mut self, delay: Duration) -> Submit {
         self.job.schedule = Some(pb::job::Schedule::TriggerDelay(duration(delay.into())));
         self
     }
 
-    /// Runs it at each instant of an expression; see [`Submit::schedule`] for a rule for changes of the clocks.
+    /// Runs the job at each occurrence of a cron expression in `time_zone`, with the automatic daylight
+    /// saving rule. Use [`Submit::schedule`] to choose another rule.
     pub fn cron(self, expression: impl Into<String>, time_zone: impl Into<String>) -> Submit {
         let (expression, time_zone) = (expression.into(), time_zone.into());
         self.schedule(Schedule::Cron(CronSchedule { expression, time_zone, dst: DstRule::Auto }))
     }
 
-    /// Runs it every `interval`, `count` times or for ever.
+    /// Runs the job every `interval`, `count` times in total. A `count` of `None` repeats indefinitely.
     pub fn repeat(self, interval: Duration, count: Option<u64>) -> Submit {
         self.schedule(Schedule::Repeat(RepeatSchedule { interval: interval.into(), count, first: None }))
     }
 
+    /// Sets the schedule, replacing any earlier one. Default: the job runs once, immediately.
     pub fn schedule(mut self, schedule: Schedule) -> Submit {
         self.job.schedule = Some(schedule.into());
         self
     }
 
+    /// Sets the retry policy for failed executions. See [`Retry`] for common policies.
     pub fn retry(mut self, retry: RetryPolicy) -> Submit {
         self.job.retry = Some(retry.into());
         self
     }
 
-    /// An execution is told to stop after this.
+    /// Sets how long one execution may run before it is asked to stop.
     pub fn run_timeout(mut self, timeout: Duration) -> Submit {
         self.job.run_timeout = Some(duration(timeout.into()));
         self
     }
 
-    /// A run that has not started this long after its due time is skipped.
+    /// Skips a run that has not started within `deadline` after its due time.
     pub fn start_deadline(mut self, deadline: Duration) -> Submit {
         self.job.start_deadline = Some(duration(deadline.into()));
         self
     }
 
-    /// Whether an instant is skipped while a run of the job is live; it is unless told.
+    /// Sets whether an occurrence is skipped while an earlier run of the job is still active. Default: true.
     pub fn rely_on_previous_cycle(mut self, rely: bool) -> Submit {
         self.job.rely_on_previous_cycle = Some(rely);
         self
     }
 
+    /// Sets the policy for occurrences that are later than [`Submit::misfire_after`] allows.
     pub fn misfire(mut self, policy: MisfirePolicy) -> Submit {
         self.job.misfire = Some(policy.into());
         self
     }
 
-    /// How late an instant may ripen before the misfire policy decides.
+    /// Sets how late an occurrence may become due before it counts as a misfire.
     pub fn misfire_after(mut self, late: Duration) -> Submit {
         self.job.misfire_after = Some(duration(late.into()));
         self
     }
 
+    /// Sets the behaviour if an active job with the same task id exists in the node group.
     pub fn on_conflict(mut self, on_conflict: OnConflict) -> Submit {
         self.job.on_conflict = pb::OnConflict::from(on_conflict).into();
         self
     }
 
-    /// W3C trace context that the runner will see.
+    /// Sets the W3C trace context that is passed to the runner.
     pub fn trace(mut self, traceparent: impl Into<String>, tracestate: impl Into<String>) -> Submit {
         self.job.trace =
             Some(pb::TraceContext { traceparent: traceparent.into(), tracestate: tracestate.into() });

@@ -1,8 +1,8 @@
-//! Submits that come together travel together: whatever waits while earlier batches are under way is the next batch.
-//! Nothing lingers: a submit that comes alone goes alone.
+//! Batches concurrent submits. The submits that queue up while earlier batches are in flight form the next
+//! batch. There is no linger time, so a lone submit is sent immediately.
 //!
-//! Each node group has its own queue and its own batches in flight, because the cluster rejects a whole request if one of its
-//! groups is full or rate limited. A queue exists only while it has submits.
+//! Each node group has its own queue and its own batches in flight, because the cluster rejects a whole
+//! request if one of its groups is full or rate limited. A queue exists only while it has submits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,12 +16,13 @@ use super::ClientError;
 use super::batches::{Answer, BATCH_BYTES_MAX, BATCH_JOBS_MAX, Batches};
 use crate::wire::{Fault, Reason, pb};
 
-/// Batches in flight per node group: enough to hide the way there and back, few enough that batches become large under load.
+/// Batches in flight per node group: enough to hide the round trip, and few enough that batches grow under
+/// load.
 const UNDER_WAY_MAX: usize = 4;
-/// Submits that wait per node group; beyond it callers wait to hand theirs over.
+/// The queue capacity per node group. When the queue is full, callers wait (backpressure).
 const WAITING_MAX: usize = 4096;
 
-/// What became of one job.
+/// The result of submitting one job.
 type Answered = Result<Answer, ClientError>;
 
 #[derive(Debug)]
@@ -51,7 +52,7 @@ impl Submitter {
     pub(super) async fn submit(&self, job: Box<pb::Job>) -> Answered {
         let (answer, answered) = oneshot::channel();
         let gone =
-            || ClientError::Unknown(Fault::unknown(Reason::ShuttingDown, "the client's runtime is stopping"));
+            || ClientError::Unknown(Fault::unknown(Reason::ShuttingDown, "the client's runtime is shutting down"));
         let queue = self.queue(&job.node_group);
         queue.send(Waiting { job, answer, queue: queue.clone() }).await.map_err(|_| gone())?;
         answered.await.map_err(|_| gone())?
@@ -82,7 +83,7 @@ impl Submitter {
 async fn gather(mut waiting: mpsc::Receiver<Waiting>, batches: Arc<Batches>) {
     let under_way = Arc::new(Semaphore::new(UNDER_WAY_MAX));
     while let Some(first) = waiting.recv().await {
-        let room = Arc::clone(&under_way).acquire_owned().await.expect("it is never closed");
+        let room = Arc::clone(&under_way).acquire_owned().await.expect("the semaphore is never closed");
         let batch = batch(first, &mut waiting);
         let batches = Arc::clone(&batches);
         tokio::spawn(async move {
@@ -92,7 +93,7 @@ async fn gather(mut waiting: mpsc::Receiver<Waiting>, batches: Arc<Batches>) {
     }
 }
 
-/// All that waits, up to the bounds of a batch.
+/// Takes the queued submits, up to the limits of a batch.
 fn batch(first: Waiting, waiting: &mut mpsc::Receiver<Waiting>) -> Vec<Waiting> {
     let mut bytes = first.job.encoded_len();
     let mut batch = vec![first];
@@ -110,7 +111,7 @@ async fn send(batch: Vec<Waiting>, batches: &Batches) {
     let submitted = batches.submit(jobs).await;
     for (index, (answer, _queue)) in answers.into_iter().enumerate() {
         let one = submitted.as_ref().map_err(Clone::clone).map(|all| all[index].clone());
-        // Whoever stopped waiting does not want to know.
+        // The caller may have stopped waiting.
         let _ = answer.send(one);
     }
 }

@@ -1,4 +1,4 @@
-//! A JobClient against fake JobTrackers of one cluster: they share what was done and lose answers when they are told to.
+//! Tests a JobClient against fake JobTrackers that share one cluster state and can inject faults.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,51 +14,52 @@ use crate::wire::JSON;
 use pb::job_service_server::{JobService, JobServiceServer};
 use pb::leadership_service_server::LeadershipServiceServer;
 
-/// What a fake does with the next submit.
+/// A fault that the fake injects into the next submit.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Whim {
-    /// Refuses before doing anything.
+    /// Rejects the submit with BUSY.
     Busy,
-    /// Refuses for longer than anybody waits.
+    /// Rejects the submit with BUSY and a retry delay longer than any request timeout.
     BusyForHours,
-    /// The same, but not before it is told to.
+    /// Like `BusyForHours`, but responds only after the test releases it.
     BusyWhenTold,
-    /// Does it and loses the answer.
+    /// Applies the submit and reports an unknown outcome.
     LoseAnswer,
-    /// Does it and never answers.
+    /// Applies the submit and never responds.
     Hang,
-    /// Has forgotten the client session.
+    /// Rejects the submit because the client session has expired.
     ForgetClient,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Cluster {
     pub(super) clients: u64,
-    /// Who opened a session, in order.
+    /// The identities that opened a session, in order.
     pub(super) identities: Vec<String>,
     answers: BTreeMap<(String, u64), (Vec<pb::Job>, pb::SubmitResponse)>,
     pub(super) jobs: Vec<pb::Job>,
     pub(super) submits: u64,
     pub(super) whims: VecDeque<Whim>,
-    /// It has no leader: nothing is done.
+    /// The cluster has no leader and rejects every submit.
     pub(super) away: bool,
     /// Requests with a job of this node group get BUSY.
     pub(super) full_group: Option<String>,
     /// The sessions up to this one have expired.
     pub(super) expired: u64,
     ended: pb::WaitResponse,
-    /// See [`Whim::BusyWhenTold`].
+    /// Releases the response of [`InjectedFault::BusyWhenReleased`].
     told: Arc<tokio::sync::Notify>,
 }
 
 impl Cluster {
-    /// As the machine does: the first time it is done, later the first answer comes again.
+    /// Deduplicates like the state machine: the first request is applied, and a retry gets the stored
+    /// response.
     fn submit(&mut self, request: pb::SubmitRequest) -> pb::SubmitResponse {
-        let by = request.idempotency.expect("a client always says who it is");
+        let by = request.idempotency.expect("the client always sends an idempotency key");
         if let Some((jobs, answer)) = self.answers.get(&(by.client_id.clone(), by.sequence)) {
-            assert_eq!(*jobs, request.jobs, "a sequence is of one request");
+            assert_eq!(*jobs, request.jobs, "a sequence number must always carry the same request");
             let mut again = answer.clone();
-            again.committed.as_mut().expect("it was committed").replayed = true;
+            again.committed.as_mut().expect("the stored response was committed").replayed = true;
             return again;
         }
         let results = request.jobs.iter().map(|job| self.take(job)).collect();
@@ -106,14 +107,14 @@ impl JobService for FakeJobs {
             let mut cluster = self.0.lock();
             cluster.submits += 1;
             if cluster.away {
-                return Err(Fault::not_applied(Reason::NoLeader, "nobody leads").into());
+                return Err(Fault::not_applied(Reason::NoLeader, "no leader").into());
             }
             if request.get_ref().jobs.iter().any(|job| Some(&job.node_group) == cluster.full_group.as_ref()) {
                 return Err(Fault::not_applied(Reason::Busy, "the node group is full").into());
             }
             let of = request.get_ref().idempotency.as_ref().map(|by| by.client_id.clone());
             if (1..=cluster.expired).any(|client| of == Some(format!("{client}.0"))) {
-                return Err(Fault::not_applied(Reason::ClientUnknown, "who?").into());
+                return Err(Fault::not_applied(Reason::ClientUnknown, "unknown client").into());
             }
             let whim = cluster.whims.pop_front();
             let refused = matches!(
@@ -127,17 +128,17 @@ impl JobService for FakeJobs {
             told.notified().await;
         }
         match whim {
-            None => Ok(Response::new(answer.expect("it was done"))),
-            Some(Whim::Busy) => Err(Fault::not_applied(Reason::Busy, "too much").into()),
+            None => Ok(Response::new(answer.expect("the submit was applied"))),
+            Some(Whim::Busy) => Err(Fault::not_applied(Reason::Busy, "overloaded").into()),
             Some(Whim::BusyForHours | Whim::BusyWhenTold) => {
-                Err(Fault::not_applied(Reason::Busy, "too much")
+                Err(Fault::not_applied(Reason::Busy, "overloaded")
                     .retry_after(Duration::from_secs(7200))
                     .into())
             }
             Some(Whim::LoseAnswer) => {
                 Err(Fault::unknown(Reason::OutcomeUnknown, "the leader changed").into())
             }
-            Some(Whim::ForgetClient) => Err(Fault::not_applied(Reason::ClientUnknown, "who?").into()),
+            Some(Whim::ForgetClient) => Err(Fault::not_applied(Reason::ClientUnknown, "unknown client").into()),
             Some(Whim::Hang) => std::future::pending().await,
         }
     }
@@ -178,45 +179,45 @@ impl JobService for FakeJobs {
         &self,
         _: Request<pb::SubmitJobRequest>,
     ) -> Result<Response<pb::SubmitJobResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn get_run(&self, _: Request<pb::GetRunRequest>) -> Result<Response<pb::GetRunResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn terminate(
         &self,
         _: Request<pb::TerminateRequest>,
     ) -> Result<Response<pb::TerminateResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn retry(&self, _: Request<pb::RetryRequest>) -> Result<Response<pb::RetryResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn dismiss_run(
         &self,
         _: Request<pb::DismissRunRequest>,
     ) -> Result<Response<pb::DismissRunResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn suspend(&self, _: Request<pb::SuspendRequest>) -> Result<Response<pb::SuspendResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn resume(&self, _: Request<pb::ResumeRequest>) -> Result<Response<pb::ResumeResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn trigger(&self, _: Request<pb::TriggerRequest>) -> Result<Response<pb::TriggerResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn delete(&self, _: Request<pb::DeleteRequest>) -> Result<Response<pb::DeleteResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn list_jobs(
@@ -231,28 +232,28 @@ impl JobService for FakeJobs {
         &self,
         _: Request<pb::ListRunsRequest>,
     ) -> Result<Response<pb::ListRunsResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn get_logs(
         &self,
         _: Request<pb::GetLogsRequest>,
     ) -> Result<Response<pb::GetLogsResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn count_jobs(
         &self,
         _: Request<pb::CountJobsRequest>,
     ) -> Result<Response<pb::CountJobsResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     async fn search_logs(
         &self,
         _: Request<pb::SearchLogsRequest>,
     ) -> Result<Response<pb::SearchLogsResponse>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 
     type TailLogsStream = tokio_stream::wrappers::ReceiverStream<Result<pb::TailLogsResponse, Status>>;
@@ -261,7 +262,7 @@ impl JobService for FakeJobs {
         &self,
         _: Request<pb::TailLogsRequest>,
     ) -> Result<Response<Self::TailLogsStream>, Status> {
-        Err(Status::unimplemented("not in these stories"))
+        Err(Status::unimplemented("not used in these tests"))
     }
 }
 
@@ -277,7 +278,7 @@ impl FakeNode {
         FakeNode::on(socket, jobs).await
     }
 
-    /// At an address that somebody has taken before.
+    /// Starts the node on a socket that is already bound.
     pub(super) async fn on(socket: TcpSocket, jobs: &FakeJobs) -> FakeNode {
         let leadership = FakeLeadership::new();
         let (leads, jobs) =
@@ -288,14 +289,14 @@ impl FakeNode {
     }
 }
 
-/// One leader, its cluster, and a client of it.
+/// Starts a one-node cluster that injects `faults`, and connects a client to it.
 async fn one_leader(whims: &[Whim]) -> (FakeNode, FakeJobs, JobClient) {
     let jobs = FakeJobs::default();
     jobs.0.lock().whims.extend(whims);
     let node = FakeNode::start(&jobs).await;
     node.leadership.says(node.server.address, 1);
     let client = JobClient::builder().addresses(node.server.address.to_string()).node_group("trade");
-    (node, jobs, client.patience(Duration::from_secs(5)).connect().await.expect("it answers"))
+    (node, jobs, client.patience(Duration::from_secs(5)).connect().await.expect("the client connects"))
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -331,11 +332,11 @@ async fn submits_that_come_together_travel_together_and_each_has_its_own_answer(
 #[tokio::test]
 async fn a_submit_whose_answer_is_lost_is_repeated_with_the_same_sequence_and_done_once() {
     let (_node, jobs, client) = one_leader(&[Whim::Busy, Whim::LoseAnswer, Whim::LoseAnswer]).await;
-    let job = client.submit_raw("k", "payload").await.expect("it is done in the end");
+    let job = client.submit_raw("k", "payload").await.expect("a retry succeeds");
     assert_eq!((job.id(), job.replayed(), job.outcome()), ("1.0", true, SubmitOutcome::Accepted));
     let cluster = jobs.0.lock();
     assert_eq!((cluster.submits, cluster.jobs.len()), (4, 1));
-    assert!(!cluster.jobs[0].task_id.is_empty(), "a task id is made");
+    assert!(!cluster.jobs[0].task_id.is_empty(), "a task id is generated");
 }
 
 #[tokio::test]
@@ -345,9 +346,9 @@ async fn the_first_call_does_not_go_to_a_follower_that_answered_before_the_leade
     leader.leadership.says(leader.server.address, 1);
     follower.leadership.says(leader.server.address, 1);
     let mut at_the_leader = 0;
-    // A busy machine may keep the leader from answering in time, but not each time.
+    // On a busy host the leader may connect too late, but not in every round.
     for _ in 0..5 {
-        let client = JobClient::connect(follower.server.address.to_string()).await.expect("it answers");
+        let client = JobClient::connect(follower.server.address.to_string()).await.expect("the client connects");
         at_the_leader += usize::from(client.0.caller.link.target().await.leads);
     }
     assert!(at_the_leader > 0);
@@ -361,22 +362,22 @@ async fn a_call_to_a_leader_that_hangs_or_dies_goes_on_at_the_next_one() {
     n1.leadership.says(n1.server.address, 1);
     n2.leadership.says(n1.server.address, 1);
     let addresses = format!("{},{}", n1.server.address, n2.server.address);
-    let client = JobClient::connect(addresses).await.expect("both answer");
+    let client = JobClient::connect(addresses).await.expect("the client connects");
     let mut view = client.0.caller.link.watch();
     let at_the_leader = |view: &View| view.target.as_ref().is_some_and(|target| target.leads);
-    view.wait_for(at_the_leader).await.expect("the client lives");
+    view.wait_for(at_the_leader).await.expect("the client is alive");
     let submitting = tokio::spawn(client.submit_raw("k", "1").node_group("g").into_future());
     while jobs.0.lock().submits == 0 {
         tokio::task::yield_now().await;
     }
     n2.leadership.says(n2.server.address, 2);
-    let job = submitting.await.expect("no panic").expect("the next leader answers");
-    assert!(job.replayed(), "the frozen one had done it");
+    let job = submitting.await.expect("no panic").expect("the new leader responds");
+    assert!(job.replayed(), "the hung leader had applied the submit");
     n1.leadership.says(n1.server.address, 3);
     n2.leadership.says(n1.server.address, 3);
     drop(n1);
     n2.leadership.says(n2.server.address, 4);
-    client.submit_raw("k", "2").node_group("g").await.expect("a dead leader is no error either");
+    client.submit_raw("k", "2").node_group("g").await.expect("the submit survives the leader's death");
     assert_eq!(jobs.0.lock().jobs.len(), 2);
 }
 
@@ -387,13 +388,13 @@ async fn a_stale_read_is_answered_by_who_was_asked_and_any_other_by_the_leader()
     let (n1, n2) = (FakeNode::start(&follower).await, FakeNode::start(&leader).await);
     n1.leadership.says(n2.server.address, 1);
     n2.leadership.says(n2.server.address, 1);
-    let client = JobClient::connect(n1.server.address.to_string()).await.expect("it answers");
+    let client = JobClient::connect(n1.server.address.to_string()).await.expect("the client connects");
     let mut view = client.0.caller.link.watch();
     let at_the_leader = |view: &View| view.target.as_ref().is_some_and(|target| target.leads);
-    view.wait_for(at_the_leader).await.expect("the client lives");
+    view.wait_for(at_the_leader).await.expect("the client is alive");
     for (consistency, who) in [(pb::Consistency::Stale, 1), (pb::Consistency::Linearizable, 2)] {
         let request = pb::ListJobsRequest { consistency: consistency.into(), ..Default::default() };
-        let answer = client.list_jobs(request).await.expect("it lists");
+        let answer = client.list_jobs(request).await.expect("the read succeeds");
         assert_eq!(answer.read.map(|read| read.read_index), Some(who), "{consistency:?}");
     }
 }
@@ -401,28 +402,29 @@ async fn a_stale_read_is_answered_by_who_was_asked_and_any_other_by_the_leader()
 #[tokio::test]
 async fn an_error_says_whether_it_may_have_been_done() {
     let (_node, jobs, client) = one_leader(&[Whim::BusyForHours]).await;
-    let error = client.submit_raw("k", "1").await.expect_err("too busy for too long");
+    let error = client.submit_raw("k", "1").await.expect_err("the retry delay exceeds the timeout");
     assert!(matches!(&error, ClientError::NotDone(fault) if fault.reason == Reason::Busy), "{error}");
     jobs.0.lock().whims.extend([Whim::LoseAnswer, Whim::BusyForHours]);
-    let error = client.submit_raw("k", "1").await.expect_err("nobody knows");
+    let error = client.submit_raw("k", "1").await.expect_err("the outcome is unknown");
     assert!(error.is_unknown() && error.reason() == Some(Reason::Busy), "{error}");
-    assert_eq!(jobs.0.lock().jobs.len(), 1, "it was done, in fact");
-    let refused = client.submit_raw("bad", "1").await.expect_err("refused");
+    assert_eq!(jobs.0.lock().jobs.len(), 1, "the submit was in fact applied");
+    let refused = client.submit_raw("bad", "1").await.expect_err("the job is rejected");
     assert!(
         matches!(&refused, ClientError::Refused(fault) if fault.violations[0].field == "kind"),
         "{refused}"
     );
-    let missing = client.get("9.0").await.expect_err("not there");
+    let missing = client.get("9.0").await.expect_err("the job does not exist");
     assert_eq!(missing.to_string(), "job 9.0 does not exist (JOB_NOT_FOUND)");
 }
 
-/// The answer of a JobTracker that passed a call on is its leader's: it is waited for, although the leader could be asked now.
+/// A follower relays the leader's response, so the client keeps waiting for it even when the leader becomes
+/// reachable.
 #[tokio::test]
 async fn a_refusal_through_a_follower_is_as_definite_as_the_leaders_own() {
     let jobs = FakeJobs::default();
     jobs.0.lock().whims.push_back(Whim::BusyWhenTold);
     let (leader, follower) = (FakeNode::start(&jobs).await, FakeNode::start(&jobs).await);
-    let client = JobClient::connect(follower.server.address.to_string()).await.expect("it answers");
+    let client = JobClient::connect(follower.server.address.to_string()).await.expect("the client connects");
     let submitting = tokio::spawn(client.submit_raw("k", "1").node_group("g").into_future());
     while jobs.0.lock().submits == 0 {
         tokio::task::yield_now().await;
@@ -430,7 +432,7 @@ async fn a_refusal_through_a_follower_is_as_definite_as_the_leaders_own() {
     follower.leadership.says(leader.server.address, 1);
     leader.leadership.says(leader.server.address, 1);
     let at_the_leader = |view: &View| view.target.as_ref().is_some_and(|target| target.leads);
-    client.0.caller.link.watch().wait_for(at_the_leader).await.expect("the client lives");
+    client.0.caller.link.watch().wait_for(at_the_leader).await.expect("the client is alive");
     jobs.0.lock().whims.push_back(Whim::BusyForHours);
     jobs.0.lock().told.notify_one();
     let error = submitting.await.expect("no panic").expect_err("too busy");
@@ -439,20 +441,20 @@ async fn a_refusal_through_a_follower_is_as_definite_as_the_leaders_own() {
 
 #[tokio::test]
 async fn nobody_at_the_address_is_a_definite_error_that_names_it() {
-    // Bound and not listening: nobody else can have the port, and nobody answers there.
+    // The socket is bound but not listening, so the port is reserved and connections to it fail.
     let silent = tokio::net::TcpSocket::new_v4().expect("a socket");
     silent.bind("127.0.0.1:0".parse().expect("an address")).expect("a free port");
-    let gone = silent.local_addr().expect("it is bound").to_string();
+    let gone = silent.local_addr().expect("the socket is bound").to_string();
     let patience = Duration::from_millis(100);
     let error = JobClient::builder()
         .addresses(&gone)
         .patience(patience)
         .connect()
         .await
-        .expect_err("nobody is there");
+        .expect_err("nothing is listening");
     assert_eq!(
         error.to_string(),
-        format!("nothing was done: no jobtracker answers at {gone} (NO_JOBTRACKER)")
+        format!("request not applied: no JobTracker is reachable at {gone} (NO_JOBTRACKER)")
     );
     let client = JobClient::builder().addresses(&gone).patience(patience).open().unwrap();
     assert!(matches!(client.submit_raw("k", "1").await, Err(ClientError::NotDone(_))));
@@ -486,24 +488,24 @@ async fn a_result_is_waited_for_and_decoded_and_a_failure_says_why() {
     };
     let job = client.submit(Order { id: 1 }).await.expect("accepted");
     ends(pb::JobState::Succeeded, "\"sf-77\"", "");
-    assert_eq!(job.result::<String>().await.expect("a text"), "sf-77");
+    assert_eq!(job.result::<String>().await.expect("the result is a string"), "sf-77");
     assert!(matches!(job.result::<u64>().await, Err(ClientError::Undecodable { .. })));
     ends(pb::JobState::Succeeded, "", "");
-    job.result::<()>().await.expect("nothing is a result too");
+    job.result::<()>().await.expect("an empty result decodes as ()");
     ends(pb::JobState::Dead, "", "no carrier");
-    let error = job.result::<String>().await.expect_err("it is dead").to_string();
+    let error = job.result::<String>().await.expect_err("the job is dead").to_string();
     assert_eq!(error, "job 1.0 ended as Dead after 3 attempts: no carrier");
     jobs.0.lock().ended.done = false;
     let late = job.wait(Some(Duration::ZERO)).await.expect_err("not final");
     assert_eq!(late.reason(), Some(Reason::DeadlineExceeded));
-    // Whoever read "nothing was done" here submitted the job again.
-    assert_eq!(late.to_string(), "1.0 goes on: it is not final within 0ns (DEADLINE_EXCEEDED)");
+    // The message must not contain "not applied", which would lead the reader to submit the job again.
+    assert_eq!(late.to_string(), "1.0 did not finish within 0ns and is still active (DEADLINE_EXCEEDED)");
 }
 
 #[tokio::test]
 async fn a_cancel_answers_exactly() {
     let (_node, _jobs, client) = one_leader(&[]).await;
-    let answer = client.cancel(JobRef::task("trade", "t1")).await.expect("an answer");
+    let answer = client.cancel(JobRef::task("trade", "t1")).await.expect("the cancel succeeds");
     let finished_as = pb::JobState::Dead;
     assert_eq!(answer, CancelAnswer::AlreadyFinished { job_id: "trade:t1".into(), finished_as });
 }
@@ -512,11 +514,11 @@ async fn a_cancel_answers_exactly() {
 async fn an_update_names_what_it_changes_and_is_answered_exactly() {
     let (_node, _jobs, client) = one_leader(&[]).await;
     let update = JobUpdate::new().priority(1).clear_params().expect_revision(3);
-    let answer = client.update("1.0", update).await.expect("an answer");
+    let answer = client.update("1.0", update).await.expect("the update gets a response");
     assert_eq!(
         answer,
         UpdateAnswer::RevisionConflict { job_id: "priority,params".into(), current: 4 },
-        "the fake names the paths that it got"
+        "the fake returns the update mask as the job id"
     );
 }
 

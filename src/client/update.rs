@@ -1,4 +1,4 @@
-//! What a JobClient wants changed of a job, and what became of it.
+//! The builder for a job update, and its result type.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::domain::{Millis, Timestamp};
 use crate::wire::{duration, pb, timestamp};
 
-/// The fields that change; the others stay as they are.
+/// A partial update of a job. Fields that are not set keep their values.
 ///
 /// ```
 /// use raftsman::client::JobUpdate;
@@ -22,39 +22,40 @@ pub struct JobUpdate {
     reason: String,
 }
 
-/// What became of an update. Unless it is `Updated`, nothing changed.
+/// The result of an update. Only `Updated` means that the job changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdateAnswer {
-    /// The job has this revision now.
+    /// The job was updated and now has this revision.
     Updated { job_id: String, revision: u64 },
-    /// It is not at the expected revision but at this one. LTS answered DELETE_OR_RUNNING.
+    /// The job is at revision `current` instead of the expected one. LTS returned DELETE_OR_RUNNING.
     RevisionConflict { job_id: String, current: u64 },
-    /// It had ended before.
+    /// The job had already finished.
     AlreadyFinished { job_id: String, finished_as: pb::JobState },
-    /// No such job is known.
+    /// The job does not exist.
     NotFound,
-    /// In the node group to which it would move, this live job has its task id.
+    /// The job cannot move, because this active job in the target node group has the same task id.
     KeyTaken { holder_job_id: String },
 }
 
 impl JobUpdate {
+    /// Returns an update with no fields set.
     pub fn new() -> JobUpdate {
         JobUpdate::default()
     }
 
-    /// Nothing changes unless the job is at this revision.
+    /// Applies the update only if the job is at this revision. Default: 0, which disables the check.
     #[must_use]
     pub fn expect_revision(self, revision: u64) -> JobUpdate {
         JobUpdate { expected_revision: revision, ..self }
     }
 
-    /// For the job log.
+    /// Sets the reason that the job log shows. Default: empty.
     #[must_use]
     pub fn reason(self, reason: impl Into<String>) -> JobUpdate {
         JobUpdate { reason: reason.into(), ..self }
     }
 
-    /// Any field by its path on the wire, such as `retry.retries_max`.
+    /// Updates any field by its protobuf path, such as `retry.retries_max`. `set` writes the new value.
     #[must_use]
     pub fn field(mut self, path: &str, set: impl FnOnce(&mut pb::Job)) -> JobUpdate {
         set(&mut self.job);
@@ -62,7 +63,7 @@ impl JobUpdate {
         self
     }
 
-    /// Moves the job to another queue.
+    /// Moves the job to another node group.
     #[must_use]
     pub fn node_group(self, node_group: impl Into<String>) -> JobUpdate {
         self.field("node_group", |job| job.node_group = node_group.into())
@@ -73,7 +74,7 @@ impl JobUpdate {
         self.field("payload", |job| job.payload = payload.into())
     }
 
-    /// All parameters: what is not among them is gone.
+    /// Replaces all parameters. Parameters that are not in `params` are removed.
     #[must_use]
     pub fn params(self, params: BTreeMap<String, String>) -> JobUpdate {
         self.field("params", |job| job.params = params)
@@ -84,13 +85,13 @@ impl JobUpdate {
         self.params(BTreeMap::new())
     }
 
-    /// Smaller runs first.
+    /// Sets the priority. Jobs with smaller values run first.
     #[must_use]
     pub fn priority(self, priority: i32) -> JobUpdate {
         self.field("priority", |job| job.priority = Some(priority))
     }
 
-    /// Of a job with a trigger time.
+    /// Sets the due time of a job that has a trigger time.
     #[must_use]
     pub fn trigger_time(self, at: Timestamp) -> JobUpdate {
         self.field("trigger_time", |job| {
@@ -98,12 +99,12 @@ impl JobUpdate {
         })
     }
 
-    /// Of a cron job; its zone and its rule for changes of the clocks stay.
+    /// Sets the expression of a cron job. Its time zone and daylight saving rule do not change.
     #[must_use]
     pub fn cron(self, expression: impl Into<String>) -> JobUpdate {
         let expression = expression.into();
         self.field("cron.expression", |job| {
-            // What `field` has set of the schedule stays.
+            // Keep the schedule fields that earlier calls to `field` have set.
             let given =
                 if let Some(pb::job::Schedule::Cron(cron)) = job.schedule.take() { Some(cron) } else { None };
             let cron = pb::CronSchedule { expression, ..given.unwrap_or_default() };
@@ -111,7 +112,7 @@ impl JobUpdate {
         })
     }
 
-    /// Of a repeat job; how often it runs in all stays.
+    /// Sets the interval of a repeat job. Its total number of runs does not change.
     #[must_use]
     pub fn every(self, interval: Duration) -> JobUpdate {
         let interval = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
@@ -134,14 +135,15 @@ impl JobUpdate {
         })
     }
 
-    /// How its runs end is told to a JobClient of this group from now on; what executes keeps what it was dispatched with.
+    /// Delivers the results of later runs to a JobClient that listens for `group`. Running executions keep
+    /// their old setting.
     #[must_use]
     pub fn feedback_to(self, group: impl Into<String>) -> JobUpdate {
         let update = self.field("submit_node_group", |job| job.submit_node_group = group.into());
         update.field("need_feedback", |job| job.need_feedback = true)
     }
 
-    /// Nobody is told how its runs end.
+    /// Disables feedback for the job.
     #[must_use]
     pub fn no_feedback(self) -> JobUpdate {
         self.field("need_feedback", |job| job.need_feedback = false)
@@ -175,7 +177,7 @@ mod tests {
     use super::*;
     use pb::job::Schedule;
 
-    /// A count that was lost made the job endless.
+    /// Losing the count would make the job repeat indefinitely.
     #[test]
     fn what_was_set_of_a_schedule_stays_whatever_is_set_after_it() {
         let count = |job: &mut pb::Job| {
@@ -184,7 +186,7 @@ mod tests {
             job.schedule = Some(Schedule::Repeat(repeat));
         };
         let update = JobUpdate::new().field("repeat.count", count).every(Duration::from_secs(60));
-        let Some(Schedule::Repeat(repeat)) = update.job.schedule else { panic!("it repeats") };
+        let Some(Schedule::Repeat(repeat)) = update.job.schedule else { panic!("expected a repeat schedule") };
         assert_eq!((repeat.count, repeat.first_time.is_some()), (Some(3), true));
         assert_eq!(repeat.interval, Some(duration(Millis::from_secs(60))));
 
@@ -193,7 +195,7 @@ mod tests {
             job.schedule = Some(Schedule::Cron(cron));
         };
         let update = JobUpdate::new().field("cron.time_zone", zone).cron("@daily");
-        let Some(Schedule::Cron(cron)) = update.job.schedule else { panic!("it is a cron") };
+        let Some(Schedule::Cron(cron)) = update.job.schedule else { panic!("expected a cron schedule") };
         assert_eq!((cron.expression.as_str(), cron.time_zone.as_str()), ("@daily", "Asia/Shanghai"));
     }
 }

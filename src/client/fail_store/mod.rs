@@ -1,9 +1,13 @@
-//! The FailStore of a JobClient: what no JobTracker answers for is saved in a directory, and sent as soon as one does.
+//! The FailStore of a JobClient: a durable outbox for jobs that cannot be submitted while the cluster is
+//! unavailable.
 //!
-//! A submission counts as saved when it is on disk. What is saved keeps its order: as long as something waits, what is
-//! submitted after it waits behind it, except that a node group which gets BUSY holds up only itself. It goes in batches, each under a key that is on disk before the batch leaves and
-//! that never changes, so that a batch that was done without an answer, before the client died or after, is done once.
-//! What the cluster refuses, and what it can no longer tell about, is kept as a dead letter until a person looks at it.
+//! A submission counts as saved once it is on disk. Order is preserved: while saved jobs are waiting, new
+//! submits queue behind them, except that a node group that gets BUSY delays only its own jobs.
+//!
+//! Saved jobs are sent in batches. Each batch has an idempotency key that is written to disk before the batch
+//! is sent and never changes. A batch is therefore applied once, even if its response is lost or the client
+//! crashes. A job that the cluster rejects, or whose outcome can no longer be determined, becomes a dead
+//! letter for manual review.
 
 #[cfg(all(test, feature = "planted-bugs"))]
 mod planted;
@@ -34,16 +38,16 @@ use record::{Dead, Kept};
 pub(super) use replay::replay;
 use shelf::{Shelf, ShelfError};
 
-/// How long a submit is tried before it is saved: longer than an election.
+/// How long a submit is retried before it is saved. It is longer than an election.
 const SAVE_AFTER_DEFAULT: Duration = Duration::from_secs(3);
-/// An outage of an hour at 25 jobs a second, or less if they are large.
+/// Enough for a one-hour outage at 25 jobs per second, unless the byte limit is reached first.
 const JOBS_MAX_DEFAULT: usize = 100_000;
 const BYTES_MAX_DEFAULT: usize = 64 << 20;
 
 type Handler = Box<dyn Fn(&DeadLetter) + Send + Sync>;
 
-/// Where a JobClient saves what it cannot submit, and how much. One live JobClient for each directory.
-#[must_use = "it is given to JobClientBuilder::fail_store"]
+/// The directory and limits of a JobClient's FailStore. Only one JobClient can use a directory at a time.
+#[must_use = "pass the options to JobClientBuilder::fail_store"]
 pub struct FailStoreOptions {
     pub(super) directory: PathBuf,
     jobs_max: usize,
@@ -59,7 +63,7 @@ impl fmt::Debug for FailStoreOptions {
 }
 
 impl FailStoreOptions {
-    /// In `directory`, made if it is missing: 100,000 jobs and 64 MiB at most.
+    /// Returns the default options for `directory`, which is created if it does not exist.
     pub fn at(directory: impl Into<PathBuf>) -> FailStoreOptions {
         FailStoreOptions {
             directory: directory.into(),
@@ -70,26 +74,27 @@ impl FailStoreOptions {
         }
     }
 
-    /// The most jobs that are in it, dead letters among them.
+    /// Sets the maximum number of stored jobs, including dead letters. Default: 100,000.
     pub fn jobs_max(mut self, jobs: usize) -> FailStoreOptions {
         self.jobs_max = jobs;
         self
     }
 
-    /// The most bytes that are in it, dead letters among them.
+    /// Sets the maximum stored size in bytes, including dead letters. Default: 64 MiB.
     pub fn bytes_max(mut self, bytes: usize) -> FailStoreOptions {
         self.bytes_max = bytes;
         self
     }
 
-    /// How long a submit is tried before it is saved; 3 s unless told. What comes while the cluster is known to be away
-    /// is saved at once.
+    /// Sets how long a submit is retried before it is saved. Default: 3 s. While the cluster is known to be
+    /// unavailable, submits are saved immediately.
     pub fn save_after(mut self, patience: Duration) -> FailStoreOptions {
         self.save_after = patience;
         self
     }
 
-    /// Called for each dead letter, after it was written down. It must not block.
+    /// Sets a callback that runs for each new dead letter, after it is written to disk. It must not block.
+    /// Default: none.
     pub fn on_dead_letter(
         mut self,
         handler: impl Fn(&DeadLetter) + Send + Sync + 'static,
@@ -105,51 +110,53 @@ impl<P: Into<PathBuf>> From<P> for FailStoreOptions {
     }
 }
 
-/// How full a FailStore is.
+/// The current usage and limits of a FailStore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FailStoreStats {
-    /// Jobs that wait for a JobTracker.
+    /// Jobs that are waiting to be sent.
     pub waiting_jobs: usize,
-    /// Jobs that will not be sent, until a person decides.
+    /// Jobs that will not be sent unless they are resent manually.
     pub dead_letters: usize,
-    /// Of all of them.
+    /// The total size of waiting jobs and dead letters.
     pub bytes: usize,
     pub jobs_max: usize,
     pub bytes_max: usize,
-    /// When what waits longest was saved, by this host's clock.
+    /// When the oldest waiting job was saved, by this host's clock. `None` if no job is waiting.
     pub oldest_saved_at: Option<Timestamp>,
 }
 
-/// A job that waits.
+/// A job that is waiting in the FailStore.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SavedJob {
-    /// Counts the submissions of this store.
+    /// The sequence number of the submission within this FailStore.
     pub submission: u64,
-    /// Its place in the submission.
+    /// The job's index within the submission.
     pub index: u32,
     pub job: pb::Job,
     pub saved_at: Timestamp,
-    /// It was sent before, and may have been done; it will be sent under the same key.
+    /// Whether the job was sent before and may have been applied. If so, it is resent under the same
+    /// idempotency key.
     pub tried: bool,
 }
 
-/// A job that was saved and will not be sent: the cluster refused it, or no longer knows whether it was done.
+/// A saved job that will not be sent, because the cluster rejected it or can no longer determine whether it
+/// was applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeadLetter {
     pub submission: u64,
     pub index: u32,
     pub job: pb::Job,
-    /// Of docs/reference/errors.md, such as `INVALID_ARGUMENT`.
+    /// An error reason from docs/reference/errors.md, such as `INVALID_ARGUMENT`.
     pub reason: String,
     pub message: String,
-    /// The cluster may have done it: look for the job by its task id before sending it again.
+    /// Whether the cluster may have accepted the job. If so, look it up by its task id before you resend it.
     pub maybe_done: bool,
     pub saved_at: Timestamp,
     pub died_at: Timestamp,
 }
 
 impl SavedJob {
-    /// Such as `12.0`: the submission, and the place in it.
+    /// Returns the submission number and the index, such as `12.0`.
     pub fn id(&self) -> String {
         format!("{}.{}", self.submission, self.index)
     }
@@ -161,7 +168,7 @@ impl SavedJob {
 }
 
 impl DeadLetter {
-    /// Such as `12.0`: the submission, and the place in it.
+    /// Returns the submission number and the index, such as `12.0`.
     pub fn id(&self) -> String {
         format!("{}.{}", self.submission, self.index)
     }
@@ -182,38 +189,39 @@ impl DeadLetter {
     }
 }
 
-/// What a FailStore holds.
+/// A snapshot of the jobs in a FailStore.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FailStoreContents {
-    /// In the order in which they will be sent.
+    /// The waiting jobs, in the order in which they will be sent.
     pub waiting: Vec<SavedJob>,
     pub dead_letters: Vec<DeadLetter>,
 }
 
 impl FailStoreContents {
-    /// Looks into the FailStore of `directory`, also while a JobClient uses it. Nothing is changed.
+    /// Reads the FailStore in `directory` without modifying it. This also works while a JobClient is using
+    /// it.
     ///
     /// # Errors
-    /// If there is none or it cannot be read.
+    /// If the directory has no FailStore or cannot be read.
     pub fn look(directory: &Path) -> Result<FailStoreContents, FailStoreError> {
         let (waiting, dead_letters) = shelf::look(directory)?;
         Ok(FailStoreContents { waiting, dead_letters })
     }
 }
 
-/// What became of a job that was saved; `None` while it waits.
+/// Receives the result of a saved job. The value is `None` until the job has been sent.
 pub(super) type Fate = watch::Receiver<Option<Submitted>>;
 
-/// A handle on the FailStore; it is open until the last clone is gone.
+/// A shared handle to the FailStore, which stays open until the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(super) struct Keeper(Arc<Shared>);
 
 struct Shared {
     books: Mutex<Books>,
     stats: watch::Sender<FailStoreStats>,
-    /// The last try found nobody: what comes now need not try first.
+    /// The last attempt could not reach the cluster, so new submits are saved without an attempt.
     away: AtomicBool,
-    /// The held node groups, while nothing of any other group waits.
+    /// The held node groups. `Some` only while no job of any other group is waiting.
     only_held: Mutex<Option<BTreeSet<String>>>,
     save_after: Duration,
     on_dead_letter: Option<Handler>,
@@ -223,7 +231,7 @@ struct Shared {
 #[derive(Debug)]
 struct Books {
     shelf: Shelf,
-    /// Who wants to know what becomes of the jobs that this process saved.
+    /// The result channel of each job that this process saved, by submission number and index.
     fates: BTreeMap<(u64, usize), watch::Sender<Option<Submitted>>>,
 }
 
@@ -234,10 +242,10 @@ impl fmt::Debug for Shared {
 }
 
 impl Keeper {
-    /// Opens the store. Blocks.
+    /// Opens the FailStore. This blocks on disk I/O.
     ///
     /// # Errors
-    /// If the directory cannot be used or another process uses it.
+    /// If the directory cannot be used or another process is using it.
     pub(super) fn open(options: FailStoreOptions, tally: Arc<Tally>) -> Result<Keeper, FailStoreError> {
         let FailStoreOptions { mut directory, jobs_max, bytes_max, save_after, on_dead_letter } = options;
         if planting::is(Bug::FailStoreOfEachStart) {
@@ -280,17 +288,19 @@ impl Keeper {
         decision.unwrap_or(false)
     }
 
-    /// Waits until all that waits is sent.
+    /// Waits until no job is waiting.
     pub(super) async fn drained(&self) {
         let mut stats = self.0.stats.subscribe();
-        // The sender lives in self.
+        // This cannot fail, because `self` owns the sender.
         let _ = stats.wait_for(|stats| stats.waiting_jobs == 0).await;
     }
 
-    /// Saves the jobs of one call, under `tried` if they may have been done under it.
+    /// Saves the jobs of one call. `tried` is the idempotency key of an earlier attempt that may have been
+    /// applied.
     ///
     /// # Errors
-    /// If there is no room or the disk fails; `cause`, the reason why it was to be saved, is told too.
+    /// If the FailStore is full or the disk fails. The message includes `cause`, the error that made saving
+    /// necessary.
     pub(super) async fn keep(
         &self,
         jobs: Vec<pb::Job>,
@@ -314,7 +324,7 @@ impl Keeper {
                 }
                 Tally::add(&self.0.tally.fail_store, count);
             }
-            Err(error) => tracing::error!(%error, jobs = count, "a submission could not be saved"),
+            Err(error) => tracing::error!(%error, jobs = count, "failed to save a submission in the FailStore"),
         }
         saved.map_err(|error| not_kept(&error, cause, certain))
     }
@@ -323,18 +333,19 @@ impl Keeper {
         self.on_books(|books| books.shelf.dead_letters()).await
     }
 
-    /// Forgets a dead letter; whether there was one.
+    /// Deletes a dead letter, and returns whether it existed.
     pub(super) async fn discard(&self, letter: DeadLetter) -> Result<bool, FailStoreError> {
         self.on_books(move |books| books.shelf.discard(&letter)).await
     }
 
-    /// Sends a dead letter again, behind what waits and as a new request; whether there was one.
+    /// Queues a dead letter as a new submission behind the waiting jobs, and returns whether it existed.
     pub(super) async fn resend(&self, letter: DeadLetter) -> Result<bool, ClientError> {
         let resent = self.on_books(move |books| books.shelf.resend(&letter, SystemClock.wall())).await;
         resent.map_err(|error| not_kept(&error, None, true))
     }
 
-    /// Works on the books where waiting for the disk holds up nobody.
+    /// Runs `work` on a blocking thread, so that disk I/O does not stall the runtime, and then publishes the
+    /// new statistics.
     async fn on_books<T: Send + 'static>(&self, work: impl FnOnce(&mut Books) -> T + Send + 'static) -> T {
         let shared = Arc::clone(&self.0);
         let done = tokio::task::spawn_blocking(move || {
@@ -344,7 +355,7 @@ impl Keeper {
             shared.stats.send_replace(books.shelf.stats());
             done
         });
-        done.await.expect("it does not panic, and the runtime waits for it")
+        done.await.expect("FailStore work neither panics nor is cancelled")
     }
 }
 

@@ -1,4 +1,4 @@
-//! Whether the tests of the SDK see the bugs that are planted in it: LTS's of its FailStore, and of its feedback.
+//! Checks that the SDK's tests detect its planted bugs, which reproduce LTS's FailStore and feedback bugs.
 
 use std::panic::catch_unwind;
 
@@ -6,7 +6,7 @@ use super::{shelf, tests};
 use crate::client::listen;
 use crate::planted::{ALL, Bug, Lane, plant_here};
 
-/// The test that must fail with a bug.
+/// Returns the test that must fail when `bug` is planted.
 fn test_of(bug: Bug) -> Option<fn()> {
     match bug {
         Bug::FailStoreByTaskId => Some(shelf::tests::two_submissions_with_one_task_id_are_two),
@@ -26,14 +26,14 @@ fn each_bug_of_the_sdk_is_caught() {
     let of_the_sdk = ALL.iter().filter(|planting| planting.lane == Lane::Sdk);
     let mut looked = 0;
     for planting in of_the_sdk {
-        let test = test_of(planting.bug).unwrap_or_else(|| panic!("no test is told for {}", planting.name));
+        let test = test_of(planting.bug).unwrap_or_else(|| panic!("no test is assigned to {}", planting.name));
         test();
         plant_here(Some(planting.bug));
         let caught = catch_unwind(test);
         plant_here(None);
-        assert!(caught.is_err(), "{} is missed", planting.name);
+        assert!(caught.is_err(), "{} was not detected", planting.name);
         println!("{:<30} promise {} {:<4} caught", planting.name, planting.promise, planting.lts);
         looked += 1;
     }
-    assert!(looked >= 4, "only {looked} were looked for");
+    assert!(looked >= 4, "only {looked} planted bugs were checked");
 }

@@ -1,17 +1,17 @@
-//! What the FailStore of a JobClient writes down, and under which numbers.
+//! The record types of a JobClient's FailStore, and how records are numbered.
 //!
-//! A submission has an even number, in the order in which submissions came. The odd number after the last submission of
-//! a batch holds the key under which the batch is tried: it is on disk before the batch leaves, so that a restarted
-//! client repeats the same request and the cluster does it once. Dead letters have the highest bit.
+//! Submissions have even numbers, in arrival order. The odd number after the last submission of a batch holds
+//! the batch's idempotency key. The key is on disk before the batch is sent, so a restarted client repeats
+//! the same request and the cluster applies it once. Dead letters have the highest bit set.
 
 use prost::Message;
 
 use crate::wire::pb;
 
-/// Set in the number of a dead letter; the rest is the submission's.
+/// The bit that marks a dead letter. The other bits are the submission's record number.
 const DEAD: u64 = 1 << 63;
 
-/// Submissions of one call, which were not answered by the cluster.
+/// A saved submission: jobs of one call that the cluster has not confirmed.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Kept {
     #[prost(message, repeated, tag = "1")]
@@ -19,19 +19,20 @@ pub(super) struct Kept {
     /// Milliseconds since the epoch, by the client's clock.
     #[prost(uint64, tag = "2")]
     pub(super) saved_at: u64,
-    /// What the first try, whose outcome is unknown, went under. None if there was surely none.
+    /// The idempotency key of an earlier attempt with an unknown outcome. `None` if no attempt can have been
+    /// applied.
     #[prost(message, optional, tag = "3")]
     pub(super) tried: Option<pb::Idempotency>,
 }
 
-/// All submissions before this record are one request under this key.
+/// Marks the end of a batch: all submissions before this record are sent as one request under this key.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Mark {
     #[prost(message, optional, tag = "1")]
     pub(super) key: Option<pb::Idempotency>,
 }
 
-/// What cannot be sent any more, of one submission.
+/// The dead letters of one submission.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Dead {
     #[prost(message, repeated, tag = "1")]
@@ -44,22 +45,22 @@ pub(super) struct Dead {
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct DeadJob {
-    /// Its place in the submission.
+    /// The job's index within the submission.
     #[prost(uint32, tag = "1")]
     pub(super) index: u32,
     #[prost(message, optional, tag = "2")]
     pub(super) job: Option<pb::Job>,
-    /// Of docs/reference/errors.md.
+    /// An error reason from docs/reference/errors.md.
     #[prost(string, tag = "3")]
     pub(super) reason: String,
     #[prost(string, tag = "4")]
     pub(super) message: String,
-    /// Whether the cluster may have done it.
+    /// Whether the cluster may have accepted the job.
     #[prost(bool, tag = "5")]
     pub(super) maybe_done: bool,
 }
 
-/// What a number means.
+/// A decoded record number: the record's type and its submission number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Place {
     Kept(u64),
@@ -84,7 +85,7 @@ impl Place {
         }
     }
 
-    /// The submission that it is about.
+    /// Returns the number of the submission that the record belongs to.
     pub(super) const fn submission(self) -> u64 {
         match self {
             Place::Kept(submission) | Place::Mark(submission) | Place::Dead(submission) => submission,

@@ -1,4 +1,4 @@
-//! Sends what is saved, in order, as soon as a JobTracker answers.
+//! The background task that sends saved jobs in order once the cluster is available.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,12 +21,12 @@ use crate::planted::{self, Bug};
 use crate::wire::{Fault, Reason, pb};
 use pb::job_service_client::JobServiceClient;
 
-/// The pause after a try that failed, unless the cluster named one.
+/// The delay after a failed attempt, unless the cluster specifies one.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The longest pause, whatever was named.
+/// The maximum delay, even if the cluster specifies a longer one.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// Why what goes next has to wait.
+/// The reason why the next request has to be retried later.
 #[derive(Debug, thiserror::Error)]
 enum Later {
     #[error("{0}")]
@@ -40,14 +40,14 @@ enum Later {
     Store(#[from] FailStoreError),
 }
 
-/// Sends what is saved until the client is dropped.
+/// Sends saved jobs until the client is dropped.
 pub(in crate::client) async fn replay(keeper: Keeper, caller: Arc<Caller>, sequences: Arc<Sequences>) {
     let mut stats = keeper.0.stats.subscribe();
     // When the held node groups are tried again.
     let mut release_at: Option<Instant> = None;
-    // The store lives in the keeper.
+    // The loop never ends by itself, because `fail_store` owns the sender.
     while stats.wait_for(|stats| stats.waiting_jobs > 0).await.is_ok() {
-        // Somebody is there; the call itself follows the leader.
+        // Wait for any connection. The call itself finds the leader.
         caller.link.target().await;
         if release_at.take_if(|at| *at <= Instant::now()).is_some() {
             keeper.on_books(|books| books.shelf.release()).await;
@@ -66,7 +66,7 @@ pub(in crate::client) async fn replay(keeper: Keeper, caller: Arc<Caller>, seque
             }
             Err(later) => {
                 keeper.0.away.store(true, Ordering::Relaxed);
-                tracing::info!(why = %later, "what is saved in the failstore waits on");
+                tracing::info!(why = %later, "failed to send saved jobs from the FailStore; retrying");
                 let named = if let Later::Cluster(fault) = &later { fault.retry_after } else { None };
                 caller.pause(named.unwrap_or(PAUSE).min(PAUSE_MAX)).await;
             }
@@ -94,13 +94,14 @@ impl Keeper {
         let response = caller.call_until(Whom::Leader, caller.deadline(), Some(Reason::Busy), call).await;
         match response.and_then(|response| each_answer(response, head.jobs.len())) {
             Ok(answers) => self.settle(head, answers.into_iter().map(Ok).collect(), false).await,
-            // The session that was to be used is gone, and nothing was done in it: another one will do.
+            // The client session has expired and nothing was applied under this key, so the batch can use a
+            // new session.
             Err(ClientError::Refused(fault)) if fault.reason == Reason::ClientUnknown && head.certain => {
                 sequences.forget(&key.client_id).await;
                 self.on_books(move |books| books.shelf.drop_key(&head)).await?;
                 Err(Later::Cluster(fault))
             }
-            // Nobody can say any more what became of an earlier try.
+            // The session has expired, so the outcome of the earlier attempt can no longer be determined.
             Err(ClientError::Refused(fault)) if fault.reason == Reason::ClientUnknown => {
                 self.settle_all(head, fault, true).await
             }
@@ -142,7 +143,7 @@ impl Keeper {
         self.settle(head, answers, maybe_done).await
     }
 
-    /// Writes down what became of what went, then tells those who wait for it.
+    /// Records the results of a batch on disk, then notifies the callers that await them.
     async fn settle(&self, head: Head, answers: Vec<Submitted>, maybe_done: bool) -> Result<(), Later> {
         let refused: BTreeMap<usize, Fault> =
             answers.iter().enumerate().filter_map(|(at, answer)| Some((at, why_dead(answer)?))).collect();
@@ -151,7 +152,7 @@ impl Keeper {
         let letters: Vec<DeadLetter> = self
             .on_books(move |books| {
                 let letters = books.shelf.settle(&head, &refused, maybe_done, SystemClock.wall())?;
-                // Before anybody hears that nothing waits any more.
+                // Count the jobs before a caller can observe that the FailStore is drained.
                 Tally::add(&tally.submit_fail_store, taken);
                 for (place, answer) in head.places().zip(answers) {
                     if let Some(fate) = books.fates.remove(&place) {
@@ -163,7 +164,7 @@ impl Keeper {
             .await?;
         for letter in &letters {
             let (id, task_id) = (letter.id(), &letter.job.task_id);
-            tracing::warn!(%id, %task_id, reason = letter.reason, message = letter.message, "a dead letter");
+            tracing::warn!(%id, %task_id, reason = letter.reason, message = letter.message, "a saved job became a dead letter");
             if let Some(handler) = &self.0.on_dead_letter {
                 handler(letter);
             }
@@ -172,7 +173,7 @@ impl Keeper {
     }
 }
 
-/// Why a job that was sent is not in the cluster, if it is not.
+/// Returns the error that makes a sent job a dead letter, or `None` if the cluster has the job.
 fn why_dead(answer: &Submitted) -> Option<Fault> {
     match answer {
         Ok((result, _)) if result.outcome() == pb::SubmitOutcome::Refused => {

@@ -1,5 +1,8 @@
-//! The FailStore's books: which submissions wait, what goes next and under which key, what cannot be sent any more.
-//! Everything is written, and synced, before the method that says so returns. No sockets, no tasks.
+//! The on-disk queue of the FailStore: waiting submissions, the next batch and its idempotency key, and dead
+//! letters.
+//!
+//! Methods are synchronous and do no network I/O. A change that must be durable is synced before its method
+//! returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -15,17 +18,18 @@ use crate::link::{FailStore, FailStoreError};
 use crate::planted::{self, Bug};
 use crate::wire::{Fault, cut, pb};
 
-/// What a dead letter says at most.
+/// The maximum length of a dead letter's error message.
 const MESSAGE_BYTES_MAX: usize = 256;
 
-/// Why something was not kept.
+/// The reason why a submission could not be saved.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ShelfError {
     #[error(
-        "the failstore has no room: {jobs} jobs with {bytes} bytes are in it; {jobs_max} and {bytes_max} are the most"
+        "the FailStore is full: it holds {jobs} jobs with {bytes} bytes, and the limits are \
+         {jobs_max} jobs and {bytes_max} bytes"
     )]
     Full { jobs: usize, bytes: usize, jobs_max: usize, bytes_max: usize },
-    #[error("the failstore: {0}")]
+    #[error("FailStore error: {0}")]
     Store(#[from] FailStoreError),
 }
 
@@ -39,9 +43,9 @@ pub(super) struct Shelf {
     next: u64,
     waiting_jobs: usize,
     dead_letters: usize,
-    /// The submission before the mark, if what goes next has one.
+    /// The last submission of the marked batch, if there is one.
     marked: Option<u64>,
-    /// The mark was made by this process, and nothing that left under its key may have been done.
+    /// This process wrote the mark, and no attempt under its key can have been applied.
     certain: bool,
     held: Held,
 }
@@ -55,24 +59,24 @@ struct Held {
     scanned: u64,
 }
 
-/// What goes next: one request.
+/// The next request to send.
 #[derive(Clone, Debug)]
 pub(super) struct Head {
-    /// Each submission of it, with when it was saved.
+    /// The number, save time and job count of each submission in the batch.
     submissions: Vec<(u64, u64, usize)>,
     pub(super) jobs: Vec<pb::Job>,
-    /// What it goes under; none while nobody has tried it.
+    /// The idempotency key. `None` until one is assigned for the first attempt.
     pub(super) key: Option<pb::Idempotency>,
-    /// Surely nothing of it was done until now.
+    /// No earlier attempt can have been applied.
     pub(super) certain: bool,
-    /// The last record of it.
+    /// The number of the batch's last record.
     through: u64,
     /// It is one submission that overtakes held ones, and its key is stored in its own record.
     overtakes: bool,
 }
 
 impl Head {
-    /// Which submission, and which job of it, each of the jobs is.
+    /// Returns the submission number and index of each job.
     pub(super) fn places(&self) -> impl Iterator<Item = (u64, usize)> {
         self.submissions.iter().flat_map(|(number, _, jobs)| (0..*jobs).map(|index| (*number, index)))
     }
@@ -80,7 +84,8 @@ impl Head {
 
 impl Shelf {
     pub(super) fn open(directory: &Path, jobs_max: usize, bytes_max: usize) -> Result<Shelf, FailStoreError> {
-        // The bounds are kept here: what was kept may become a dead letter in a full store.
+        // The spool enforces the limits itself, because a saved job must be able to become a dead letter when
+        // the store is full.
         let store = FailStore::open(directory, usize::MAX)?;
         let mut shelf = Shelf {
             path: directory.to_owned(),
@@ -120,12 +125,14 @@ impl Shelf {
         }
     }
 
-    /// Keeps the jobs of one call, under `tried` if they may have been done under it. Returns each job's submission and index.
+    /// Saves the jobs of one call, and returns each job's submission number and index. `tried` is the
+    /// idempotency key of an earlier attempt that may have been applied.
     ///
-    /// Jobs that were not tried become a new submission wherever the node group changes, so that one group can be held alone.
+    /// Without such a key, a new submission starts wherever the node group changes, so that one group can be
+    /// held on its own.
     ///
     /// # Errors
-    /// Nothing is kept if there is no room. After an error of the disk it is not known whether it is kept.
+    /// If the store is full, nothing is saved. After a disk error, the jobs may or may not be saved.
     pub(super) fn keep(
         &mut self,
         jobs: Vec<pb::Job>,
@@ -148,8 +155,8 @@ impl Shelf {
         }
         let numbers: Vec<u64> = records.iter().map(|(number, _)| *number).collect();
         if let Err(error) = self.store.put(records).and_then(|()| self.store.sync()) {
-            // The caller hears that it was not kept, so it should not be sent; if the disk does not even take this, the
-            // caller's answer is the honest one: unknown.
+            // The caller gets an error, so the jobs should not be sent. This removal can fail too, which is
+            // why the error reports an unknown outcome.
             let _ = self.store.forget(numbers);
             return Err(error.into());
         }
@@ -190,7 +197,8 @@ impl Shelf {
         Ok(None)
     }
 
-    /// `head` got BUSY. Its node group is held until [`Shelf::release`]; of several, each is tried on its own first.
+    /// Handles BUSY for `batch`: its node group is held until [`Spool::release`]. If the batch has several
+    /// groups, each is first retried on its own.
     pub(super) fn hold(&mut self, head: &Head) -> Result<(), FailStoreError> {
         self.held.is_active = true;
         if head.submissions.len() == 1
@@ -211,12 +219,12 @@ impl Shelf {
         (self.held.is_active && self.held.scanned >= self.next).then_some(&self.held.groups)
     }
 
-    /// Forgets the key of `head`, under which surely nothing was done.
+    /// Removes the key of `batch`. No attempt under that key may have been applied.
     pub(super) fn drop_key(&mut self, head: &Head) -> Result<(), FailStoreError> {
         if head.overtakes { self.put_key(head, None) } else { self.unmark() }
     }
 
-    /// Rewrites the record of a head that overtakes others.
+    /// Rewrites the record of a batch that overtakes held submissions.
     fn put_key(&mut self, head: &Head, tried: Option<pb::Idempotency>) -> Result<(), FailStoreError> {
         let saved_at = head.submissions.first().map_or(0, |(_, saved_at, _)| *saved_at);
         let kept = Kept { jobs: head.jobs.clone(), saved_at, tried };
@@ -224,7 +232,8 @@ impl Shelf {
         self.store.sync()
     }
 
-    /// What goes next: what was tried goes alone, as it was; what was not goes together, in order.
+    /// Returns the oldest batch. A batch that already has a key is returned unchanged. Other submissions are
+    /// combined in order, up to the batch limits.
     pub(super) fn head(&self) -> Result<Option<Head>, FailStoreError> {
         let mut head = Head {
             submissions: Vec::new(),
@@ -262,7 +271,7 @@ impl Shelf {
         Ok((!head.jobs.is_empty()).then_some(head))
     }
 
-    /// Writes down that `head` goes under `key`. It may leave when this returns.
+    /// Durably assigns `key` to `batch`. The batch may be sent once this returns.
     pub(super) fn mark(&mut self, head: &mut Head, key: pb::Idempotency) -> Result<(), FailStoreError> {
         if head.overtakes {
             self.put_key(head, Some(key.clone()))?;
@@ -278,18 +287,19 @@ impl Shelf {
         Ok(())
     }
 
-    /// The key is of no use, and surely nothing was done under it: another one will be taken.
+    /// Removes the mark, so that the batch gets a new key. No attempt under the old key may have been
+    /// applied.
     pub(super) fn unmark(&mut self) -> Result<(), FailStoreError> {
         let Some(last) = self.marked.take() else { return Ok(()) };
         self.store.forget([Place::Mark(last).number()])
     }
 
-    /// What goes next has left, and nobody knows what became of it.
+    /// Records that the current batch was sent and that its outcome is unknown.
     pub(super) fn left(&mut self) {
         self.certain = false;
     }
 
-    /// The cluster has answered `head`: what it refused becomes dead letters, everything else is forgotten.
+    /// Completes `batch`: the jobs in `rejected` become dead letters, and its submissions are removed.
     pub(super) fn settle(
         &mut self,
         head: &Head,
@@ -310,7 +320,8 @@ impl Shelf {
                 records.push((Place::Dead(*submission).number(), dead.encode_to_vec().into()));
             }
         }
-        // In this order: a process that ends in between finds the submission again, and writes the same dead letters.
+        // Write the dead letters first. After a crash between the two steps, the submission is resent and
+        // produces the same dead letters.
         if !records.is_empty() {
             self.store.put(records)?;
         }
@@ -332,7 +343,7 @@ impl Shelf {
         letters(&self.path, records)
     }
 
-    /// A dead letter waits again, as a new submission; whether there was one.
+    /// Queues a dead letter as a new submission, and returns whether it existed.
     pub(super) fn resend(&mut self, letter: &DeadLetter, now: Timestamp) -> Result<bool, ShelfError> {
         if !self.dead_letters()?.contains(letter) {
             return Ok(false);
@@ -341,7 +352,7 @@ impl Shelf {
         Ok(self.discard(letter)?)
     }
 
-    /// Forgets a dead letter; whether there was one.
+    /// Deletes a dead letter, and returns whether it existed.
     pub(super) fn discard(&mut self, letter: &DeadLetter) -> Result<bool, FailStoreError> {
         let place = Place::Dead(letter.submission).number();
         let Some(record) = self.store.get(place).cloned() else { return Ok(false) };
@@ -368,7 +379,7 @@ fn dead_job(
 ) -> Option<DeadJob> {
     let fault = refused.get(&at)?;
     Some(DeadJob {
-        index: u32::try_from(index).expect("at most 10,000 jobs"),
+        index: u32::try_from(index).expect("a submission has at most 10,000 jobs"),
         job: Some(head.jobs[at].clone()),
         reason: fault.reason.as_str().into(),
         message: cut(fault.message.clone(), MESSAGE_BYTES_MAX),
@@ -376,7 +387,8 @@ fn dead_job(
     })
 }
 
-/// The number of a submission. Never made of what the submission says: two of them may say the same (W16).
+/// Returns the number of a new submission. It must not be derived from the content, because two submissions
+/// can have the same task id.
 fn numbered(next: u64, jobs: &[pb::Job]) -> u64 {
     if planted::is(Bug::FailStoreByTaskId) {
         let task_id = jobs.first().map(|job| job.task_id.as_bytes()).unwrap_or_default();
@@ -385,7 +397,7 @@ fn numbered(next: u64, jobs: &[pb::Job]) -> u64 {
     next
 }
 
-/// Waiting submissions and dead letters of a store that is only looked at.
+/// Reads the waiting jobs and dead letters in `directory` without locking or modifying the store.
 pub(super) fn look(directory: &Path) -> Result<(Vec<super::SavedJob>, Vec<DeadLetter>), FailStoreError> {
     let records = FailStore::look(directory)?;
     let mut waiting = Vec::new();
@@ -418,7 +430,7 @@ fn letters<'a>(
     Ok(letters)
 }
 
-/// A record whose checksum is right was written by some version of this.
+/// Decodes a record. Its checksum is valid, so a decoding error means that another version wrote it.
 fn read<M: Message + Default>(directory: &Path, number: u64, record: &Bytes) -> Result<M, FailStoreError> {
     M::decode(record.clone()).map_err(|_| FailStoreError::Foreign { path: directory.to_owned(), number })
 }

@@ -1,4 +1,4 @@
-//! A JobClient with a FailStore against fake JobTrackers that go away and come back.
+//! Tests a JobClient with a FailStore against fake JobTrackers that become unavailable and recover.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
@@ -9,7 +9,7 @@ use super::*;
 use crate::client::tests::{FakeJobs, FakeNode, Whim};
 use crate::client::{ClientCounters, JobClient, JobHandle, SubmitOutcome};
 
-/// Soon, so that what waits for a moment is saved.
+/// A short `save_after`, so that a stalled submit is saved quickly.
 const SOON: Duration = Duration::from_millis(20);
 
 async fn leader() -> (FakeNode, FakeJobs) {
@@ -21,10 +21,10 @@ async fn leader() -> (FakeNode, FakeJobs) {
 
 fn client_of(node: &FakeNode, options: FailStoreOptions) -> JobClient {
     let client = JobClient::builder().addresses(node.server.address.to_string()).node_group("trade");
-    client.fail_store(options.save_after(SOON)).patience(Duration::from_secs(2)).open().expect("it opens")
+    client.fail_store(options.save_after(SOON)).patience(Duration::from_secs(2)).open().expect("the client opens")
 }
 
-/// A directory is free when the tasks of the client that had it have ended.
+/// Opens a new client, retrying until the previous client's tasks have released the directory.
 async fn reopened(node: &FakeNode, directory: &Path) -> JobClient {
     loop {
         let client = JobClient::builder().addresses(node.server.address.to_string()).node_group("trade");
@@ -39,7 +39,7 @@ async fn reopened(node: &FakeNode, directory: &Path) -> JobClient {
 }
 
 async fn submit(client: &JobClient, task_id: &str) -> JobHandle {
-    client.submit_raw("k", "1").task_id(task_id).await.expect("it is accepted or saved")
+    client.submit_raw("k", "1").task_id(task_id).await.expect("the job is accepted or saved")
 }
 
 fn task_ids(jobs: &FakeJobs) -> Vec<String> {
@@ -47,7 +47,7 @@ fn task_ids(jobs: &FakeJobs) -> Vec<String> {
 }
 
 async fn has_letters(client: &JobClient, count: usize) {
-    let keeper = client.0.batches.keeper.as_ref().expect("it has a store");
+    let keeper = client.0.batches.keeper.as_ref().expect("the client has a FailStore");
     let mut stats = keeper.0.stats.subscribe();
     stats.wait_for(|stats| stats.dead_letters == count).await.expect("the store is open");
 }
@@ -57,10 +57,10 @@ async fn what_nobody_answers_for_is_saved_and_sent_in_order_when_somebody_does()
     let directory = tempfile::tempdir().unwrap();
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind("127.0.0.1:0".parse().expect("an address")).expect("a free port");
-    let address = socket.local_addr().expect("it is bound");
+    let address = socket.local_addr().expect("the socket is bound");
     let client = JobClient::builder().addresses(address.to_string()).node_group("trade");
     let options = FailStoreOptions::at(directory.path()).save_after(SOON);
-    let client = client.fail_store(options).connect().await.expect("it does not wait for anybody");
+    let client = client.fail_store(options).connect().await.expect("connect does not wait for a JobTracker");
     let mut saved = Vec::new();
     for n in 0..30 {
         saved.push(submit(&client, &format!("t{n}")).await);
@@ -68,19 +68,19 @@ async fn what_nobody_answers_for_is_saved_and_sent_in_order_when_somebody_does()
     assert!(saved.iter().all(|job| job.outcome() == SubmitOutcome::SavedLocally && job.id().is_empty()));
     let more = (30..50).map(|n| client.submit_raw("k", "1").task_id(format!("t{n}")));
     assert!(client.submit_all(more).await.into_iter().all(|job| job.is_ok()));
-    let stats = client.fail_store_stats().expect("it has a store");
+    let stats = client.fail_store_stats().expect("the client has a FailStore");
     assert_eq!((stats.waiting_jobs, stats.dead_letters), (50, 0));
     assert!(stats.oldest_saved_at.is_some());
     let jobs = FakeJobs::default();
     let node = FakeNode::on(socket, &jobs).await;
     node.leadership.says(address, 1);
     client.fail_store_drained().await;
-    let sent = saved[7].sent().await.expect("it is sent");
+    let sent = saved[7].sent().await.expect("the job is sent");
     assert_eq!((sent.id(), sent.outcome()), ("8.0", SubmitOutcome::Accepted));
     assert_eq!(submit(&client, "last").await.outcome(), SubmitOutcome::Accepted);
     let order: Vec<String> = (0..50).map(|n| format!("t{n}")).chain(["last".into()]).collect();
     assert_eq!(task_ids(&jobs), order);
-    assert!(jobs.0.lock().submits <= 3, "they go in batches: {}", jobs.0.lock().submits);
+    assert!(jobs.0.lock().submits <= 3, "too many requests for batched jobs: {}", jobs.0.lock().submits);
     let counters =
         ClientCounters { submit_success: 1, fail_store: 50, submit_fail_store: 50, ..Default::default() };
     assert_eq!(client.counters(), counters);
@@ -96,8 +96,8 @@ pub(super) async fn a_submit_that_was_done_without_an_answer_and_then_saved_is_d
     jobs.0.lock().whims.push_back(Whim::Hang);
     let saved = submit(&client, "hung").await;
     assert_eq!(saved.outcome(), SubmitOutcome::SavedLocally);
-    let sent = saved.sent().await.expect("it is sent");
-    assert!(sent.replayed(), "W15: under the key of the first try");
+    let sent = saved.sent().await.expect("the job is sent");
+    assert!(sent.replayed(), "the replay must use the key of the first attempt");
     assert_eq!(task_ids(&jobs), ["first", "hung"]);
 }
 
@@ -107,7 +107,7 @@ pub(super) async fn a_restarted_client_has_the_same_identity_and_sends_what_the_
     let (node, jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
     submit(&client, "before").await;
-    // It was done, and the answer was lost; then nobody leads.
+    // The submit is applied but its response is lost, and then the cluster loses its leader.
     jobs.0.lock().whims.push_back(Whim::Hang);
     let hung = client.submit_raw("k", "1").task_id("hung");
     let hung = tokio::spawn(hung.into_future());
@@ -143,10 +143,10 @@ async fn what_the_cluster_refuses_later_is_told_kept_and_can_be_sent_again() {
     let client = client_of(&node, options);
     jobs.0.lock().away = true;
     submit(&client, "good").await;
-    let bad = client.submit_raw("bad", "1").task_id("bad").await.expect("it is saved");
+    let bad = client.submit_raw("bad", "1").task_id("bad").await.expect("the job is saved");
     submit(&client, "good too").await;
     jobs.0.lock().away = false;
-    let refused = bad.sent().await.expect_err("it is refused");
+    let refused = bad.sent().await.expect_err("the job is rejected");
     assert_eq!(refused.reason(), Some(Reason::InvalidArgument), "{refused}");
     client.fail_store_drained().await;
     has_letters(&client, 1).await;
@@ -156,7 +156,7 @@ async fn what_the_cluster_refuses_later_is_told_kept_and_can_be_sent_again() {
     assert!(client.resend(&letters[0]).await.unwrap());
     client.fail_store_drained().await;
     let letters = client.dead_letters().await.unwrap();
-    assert_eq!(letters[0].id(), "3.0", "it was refused again");
+    assert_eq!(letters[0].id(), "3.0", "the resent job was rejected again");
     assert!(client.discard(&letters[0]).await.unwrap() && client.dead_letters().await.unwrap().is_empty());
     assert_eq!(
         *told.lock(),
@@ -178,15 +178,15 @@ async fn what_waited_longer_than_the_cluster_remembers_is_not_sent_again() {
     jobs.0.lock().away = true;
     let hung = hung.await.unwrap().unwrap();
     let never_tried = submit(&client, "never tried").await;
-    // A week passes: every session that there was is forgotten.
+    // Simulate a week passing, so that every existing session expires.
     {
         let mut cluster = jobs.0.lock();
         (cluster.expired, cluster.away) = (cluster.clients, false);
     }
-    let unknown = hung.sent().await.expect_err("nobody knows what became of it");
+    let unknown = hung.sent().await.expect_err("the outcome is unknown");
     assert!(unknown.is_unknown() && unknown.reason() == Some(Reason::ClientUnknown), "{unknown}");
-    assert_eq!(never_tried.sent().await.expect("it was never tried").outcome(), SubmitOutcome::Accepted);
-    assert_eq!(task_ids(&jobs), ["hung", "never tried"], "once each");
+    assert_eq!(never_tried.sent().await.expect("an unattempted job is sent").outcome(), SubmitOutcome::Accepted);
+    assert_eq!(task_ids(&jobs), ["hung", "never tried"], "each job is applied once");
     let letters = client.dead_letters().await.unwrap();
     assert_eq!((letters.len(), letters[0].job.task_id.as_str(), letters[0].maybe_done), (1, "hung", true));
 }
@@ -199,7 +199,7 @@ async fn a_full_store_refuses_what_comes_and_keeps_what_it_has() {
     jobs.0.lock().away = true;
     submit(&client, "a").await;
     submit(&client, "b").await;
-    let full = client.submit_raw("k", "1").await.expect_err("there is no room");
+    let full = client.submit_raw("k", "1").await.expect_err("the FailStore is full");
     assert!(matches!(&full, ClientError::NotDone(fault) if fault.reason == Reason::FailStoreFull), "{full}");
     assert!(full.to_string().contains("2 jobs with"), "{full}");
     jobs.0.lock().away = false;
@@ -213,7 +213,7 @@ async fn a_second_live_client_of_a_directory_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let (node, _jobs) = leader().await;
     let _client = client_of(&node, directory.path().into());
-    let second = JobClient::builder().fail_store(directory.path()).open().expect_err("one at a time");
+    let second = JobClient::builder().fail_store(directory.path()).open().expect_err("the directory is locked");
     assert!(second.to_string().contains("is in use by another process"), "{second}");
 }
 
@@ -222,25 +222,25 @@ async fn what_a_cluster_refuses_at_once_is_not_saved() {
     let directory = tempfile::tempdir().unwrap();
     let (node, _jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
-    let refused = client.submit_raw("bad", "1").await.expect_err("it is refused");
+    let refused = client.submit_raw("bad", "1").await.expect_err("the job is rejected");
     assert_eq!(refused.reason(), Some(Reason::InvalidArgument));
     assert_eq!(client.fail_store_stats().unwrap().waiting_jobs, 0);
     let counters = ClientCounters { submit_failed: 1, ..Default::default() };
     assert_eq!(client.counters(), counters);
 }
 
-/// Where the child of the next test saves.
+/// The environment variable that passes the FailStore directory to the child process.
 const CHILD_DIRECTORY: &str = "RAFTSMAN_TEST_FAIL_STORE";
 
-/// Not a test: the process that the next test kills.
+/// The child process of `saved_jobs_survive_a_kill`. It is not a test by itself.
 #[tokio::test]
-#[ignore = "it is started by the test that kills it"]
+#[ignore = "run as a child process by another test"]
 async fn submits_until_it_is_killed() {
     let Ok(directory) = std::env::var(CHILD_DIRECTORY) else { return };
     let options = FailStoreOptions::at(directory).save_after(SOON);
-    // Nobody listens at the discard port.
+    // Nothing listens on the discard port.
     let client = JobClient::builder().addresses("127.0.0.1:9").node_group("trade").fail_store(options);
-    let client = client.open().expect("it opens");
+    let client = client.open().expect("the client opens");
     for n in 0_u64.. {
         let job = submit(&client, &format!("t{n}")).await;
         assert_eq!(job.outcome(), SubmitOutcome::SavedLocally);
@@ -254,18 +254,18 @@ async fn what_was_answered_as_saved_survives_a_kill() {
     let (node, jobs) = leader().await;
     let mut answered = 0;
     for round in 0..3_u64 {
-        let mut child = Command::new(std::env::current_exe().expect("this test"))
+        let mut child = Command::new(std::env::current_exe().expect("the test binary has a path"))
             .args(["--exact", "client::fail_store::tests::submits_until_it_is_killed"])
             .args(["--ignored", "--nocapture"])
             .env(CHILD_DIRECTORY, directory.path())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("it starts");
-        let lines = BufReader::new(child.stdout.take().expect("it is piped")).lines();
+            .expect("the child starts");
+        let lines = BufReader::new(child.stdout.take().expect("stdout is piped")).lines();
         let saved = lines.map_while(Result::ok).filter(|line| line.starts_with("saved"));
         answered += saved.take(5 + 4 * usize::try_from(round).unwrap()).count();
-        child.kill().expect("it lives");
-        child.wait().expect("it is dead");
+        child.kill().expect("the child is running");
+        child.wait().expect("the child exits");
     }
     assert_eq!(answered, 5 + 9 + 13);
     let waiting = FailStoreContents::look(directory.path()).unwrap().waiting;
@@ -274,7 +274,7 @@ async fn what_was_answered_as_saved_survives_a_kill() {
     client.fail_store_drained().await;
     let sent = task_ids(&jobs);
     assert_eq!(sent, waiting.into_iter().map(|saved| saved.job.task_id).collect::<Vec<_>>(), "in order");
-    // Each of the three began at 0 and counted without a gap.
+    // Each of the three children started at 0, and its task ids have no gap.
     let mut starts = sent.split(|task_id| task_id == "t0").skip(1);
     assert!(starts.all(|of_one| of_one.iter().zip(1..).all(|(task_id, n)| *task_id == format!("t{n}"))));
 }
@@ -287,23 +287,23 @@ async fn a_full_node_group_holds_up_only_its_own_jobs() {
     jobs.0.lock().full_group = Some("full".into());
     let client = client_of(&node, FailStoreOptions::at(directory.path()));
     let submit = async |client: &JobClient, group: &str, task_id: &str| {
-        client.submit_raw("k", "1").node_group(group).task_id(task_id).await.expect("it is accepted or saved")
+        client.submit_raw("k", "1").node_group(group).task_id(task_id).await.expect("the job is accepted or saved")
     };
-    // The first two travel in one batch.
+    // The first two jobs are submitted in one batch.
     let job = |group: &str, task_id: &str| client.submit_raw("k", "1").node_group(group).task_id(task_id);
     assert!(client.submit_all([job("full", "f1"), job("free", "a")]).await.iter().all(Result::is_ok));
     submit(&client, "full", "f2").await;
     let last = submit(&client, "free", "b").await;
     jobs.0.lock().away = false;
-    last.sent().await.expect("it overtakes the full group");
+    last.sent().await.expect("the job overtakes the full group");
     assert_eq!(task_ids(&jobs), ["a", "b"]);
 
     drop((last, client));
     let client = reopened(&node, directory.path()).await;
-    submit(&client, "free", "c").await.sent().await.expect("it overtakes after a restart too");
+    submit(&client, "free", "c").await.sent().await.expect("the job also overtakes after a restart");
     let last = submit(&client, "full", "f3").await;
     assert_eq!(last.outcome(), SubmitOutcome::SavedLocally);
     jobs.0.lock().full_group = None;
-    last.sent().await.expect("the group has room again");
+    last.sent().await.expect("the group accepts jobs again");
     assert_eq!(task_ids(&jobs), ["a", "b", "c", "f1", "f2", "f3"]);
 }

@@ -1,4 +1,4 @@
-//! The books against a list in memory, in any order of events and through restarts.
+//! Tests of the spool, including a comparison with an in-memory model under random events and restarts.
 
 use super::*;
 
@@ -14,7 +14,7 @@ fn key(sequence: u64) -> pb::Idempotency {
 }
 
 fn open(directory: &Path) -> Shelf {
-    Shelf::open(directory, JOBS_MAX, MIB).expect("it opens")
+    Shelf::open(directory, JOBS_MAX, MIB).expect("the spool opens")
 }
 
 fn at(ms: u64) -> Timestamp {
@@ -49,18 +49,18 @@ fn a_batch_that_was_marked_stays_the_same_request_whatever_comes_and_through_a_r
     let mut shelf = open(directory.path());
     shelf.keep(vec![job("a")], None, at(1)).unwrap();
     shelf.keep(vec![job("b")], None, at(1)).unwrap();
-    let mut head = shelf.head().unwrap().expect("two wait");
+    let mut head = shelf.head().unwrap().expect("two jobs are waiting");
     shelf.mark(&mut head, key(3)).unwrap();
     assert!(head.certain && head.key == Some(key(3)));
     shelf.keep(vec![job("c")], None, at(1)).unwrap();
-    assert!(shelf.head().unwrap().unwrap().certain, "it has not left");
+    assert!(shelf.head().unwrap().unwrap().certain, "the batch has not been sent");
     drop(shelf);
     let mut shelf = open(directory.path());
-    let head = shelf.head().unwrap().expect("they wait");
+    let head = shelf.head().unwrap().expect("the jobs are still waiting");
     assert_eq!((task_ids(&head), head.key.clone()), (vec!["a", "b"], Some(key(3))));
-    assert!(!head.certain, "it may have left before the restart");
+    assert!(!head.certain, "the batch may have been sent before the restart");
     shelf.settle(&head, &BTreeMap::new(), false, at(5)).unwrap();
-    let head = shelf.head().unwrap().expect("one waits");
+    let head = shelf.head().unwrap().expect("one job is waiting");
     assert_eq!((task_ids(&head), head.key.clone()), (vec!["c"], None));
 }
 
@@ -89,7 +89,7 @@ pub(in crate::client::fail_store) fn two_submissions_with_one_task_id_are_two() 
     drop(shelf);
     let groups: Vec<String> =
         open(directory.path()).head().unwrap().unwrap().jobs.into_iter().map(|job| job.node_group).collect();
-    assert_eq!(groups, ["trade", "mail", "trade"], "W16: the number is the request's, not the task id");
+    assert_eq!(groups, ["trade", "mail", "trade"], "submissions are not keyed by task id");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn what_is_refused_is_a_dead_letter_until_a_person_decides() {
     assert_eq!((shelf.stats().dead_letters, shelf.stats().waiting_jobs), (0, 1));
     let head = shelf.head().unwrap().unwrap();
     assert_eq!((task_ids(&head), head.key.clone()), (vec!["d"], None));
-    assert!(head.submissions[0].0 > 1, "a number is not used again");
+    assert!(head.submissions[0].0 > 1, "submission numbers are not reused");
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn it_is_bounded_in_jobs_and_in_bytes_and_dead_letters_count() {
     let directory = tempfile::tempdir().unwrap();
     let mut shelf = Shelf::open(directory.path(), 3, 200).unwrap();
     shelf.keep(vec![job("a"), job("b")], None, at(1)).unwrap();
-    let full = shelf.keep(vec![job("c"), job("d")], None, at(1)).expect_err("two too many");
+    let full = shelf.keep(vec![job("c"), job("d")], None, at(1)).expect_err("four jobs exceed the limit of three");
     assert!(matches!(full, ShelfError::Full { jobs: 2, jobs_max: 3, .. }), "{full}");
     let large = pb::Job { payload: vec![0; 300].into(), ..job("c") };
     assert!(matches!(shelf.keep(vec![large], None, at(1)), Err(ShelfError::Full { bytes_max: 200, .. })));
@@ -148,7 +148,7 @@ fn whoever_looks_sees_what_waits_and_why_letters_are_dead() {
     let mut head = shelf.head().unwrap().unwrap();
     shelf.mark(&mut head, key(1)).unwrap();
     shelf.keep(vec![job("b"), job("c")], None, at(4)).unwrap();
-    let (waiting, letters) = look(directory.path()).expect("while it is in use");
+    let (waiting, letters) = look(directory.path()).expect("an open store can be read");
     let waiting: Vec<_> = waiting.iter().map(|one| (one.id(), one.job.task_id.clone(), one.tried)).collect();
     let expected = [("1.0", "a", true), ("2.0", "b", false), ("2.1", "c", false)];
     assert_eq!(waiting, expected.map(|(id, task, tried)| (id.to_owned(), task.to_owned(), tried)));
@@ -156,7 +156,7 @@ fn whoever_looks_sees_what_waits_and_why_letters_are_dead() {
     assert!(look(&directory.path().join("none")).is_err());
 }
 
-/// A cluster that does what it is asked once for each key, beside the list of what was submitted.
+/// A model of the cluster that applies each idempotency key once.
 #[derive(Default)]
 struct Once {
     done: Vec<String>,
@@ -166,7 +166,7 @@ struct Once {
 impl Once {
     fn submit(&mut self, sequence: u64, jobs: Vec<String>) {
         match self.answered.get(&sequence) {
-            Some(first) => assert_eq!(*first, jobs, "a key is of one request"),
+            Some(first) => assert_eq!(*first, jobs, "a key must always carry the same request"),
             None => {
                 self.done.extend(jobs.clone());
                 self.answered.insert(sequence, jobs);
@@ -184,12 +184,13 @@ fn in_any_order_of_events_and_restarts_everything_is_done_once_and_in_order() {
         let mut shelf = open(directory.path());
         let (mut cluster, mut sequences) = (Once::default(), 0..);
         let mut submitted = Vec::new();
-        let mut sequence = || sequences.next().expect("there are many");
+        let mut sequence = || sequences.next().expect("the range is unbounded");
         for n in 0..120 {
             match random.u8(0..10) {
                 0..=3 => {
                     let jobs: Vec<String> = (0..random.usize(1..4)).map(|m| format!("{n}.{m}")).collect();
-                    // The first try of some was done and not answered, but only of what nothing waits before.
+                    // Some submissions had an attempt whose response was lost. That is possible only while no
+                    // older job is waiting.
                     let tried = (shelf.waiting_jobs == 0 && random.bool()).then(&mut sequence);
                     if let Some(sequence) = tried.filter(|_| random.bool()) {
                         cluster.submit(sequence, jobs.clone());
@@ -226,7 +227,7 @@ fn in_any_order_of_events_and_restarts_everything_is_done_once_and_in_order() {
                     restarts += 1;
                 }
                 _ => {
-                    // It dies while it writes: a record that nobody was told of is torn.
+                    // Simulate a crash during a write, which leaves a torn record that was never confirmed.
                     drop(shelf);
                     let path = directory.path().join("failstore.log");
                     let mut bytes = std::fs::read(&path).unwrap();
