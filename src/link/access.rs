@@ -1,6 +1,8 @@
-//! How a program speaks to the JobTrackers: in plain text or in TLS, whom it trusts, and who it says that it is.
+//! The security options of a connection to the cluster: TLS mode, trusted CAs, client certificate and API
+//! token.
 //!
-//! What is not told is taken from the environment, so that a program needs no change when its cluster closes.
+//! Options that are not set are read from the environment, so a program needs no code change when its cluster
+//! enables TLS or authentication.
 
 use std::path::{Path, PathBuf};
 
@@ -11,8 +13,9 @@ use tonic::{Request, Status};
 use crate::domain::{FieldError, redact_tokens};
 use crate::tls::{Dialer, Files, Mode};
 
-/// How to speak to the JobTrackers. What is left out is read from RAFTSMAN_TLS, RAFTSMAN_CA_FILE, RAFTSMAN_CERT_FILE,
-/// RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE or RAFTSMAN_TOKEN.
+/// The TLS options and API token for connecting to JobTrackers. Options that are not set are read from
+/// RAFTSMAN_TLS, RAFTSMAN_CA_FILE, RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE or
+/// RAFTSMAN_TOKEN.
 #[derive(Clone, Debug, Default)]
 pub struct Access {
     tls: Option<Mode>,
@@ -25,35 +28,36 @@ impl Access {
         Access::default()
     }
 
-    /// Whether in TLS. Unless told it is, if an address begins with `https://` or a file is given.
+    /// Sets the TLS mode. By default, TLS is required if an address starts with `https://` or a TLS file is
+    /// set, and off otherwise.
     #[must_use]
     pub fn tls(mut self, mode: Mode) -> Access {
         self.tls = Some(mode);
         self
     }
 
-    /// The authorities that are trusted, in PEM; else those of the system.
+    /// Sets the PEM file of trusted CA certificates. Default: the system's trust store.
     #[must_use]
     pub fn ca_file(mut self, path: impl Into<PathBuf>) -> Access {
         self.files.ca = Some(path.into());
         self
     }
 
-    /// What this program shows of itself, if JobTrackers want to see it: a certificate and its key, in PEM.
+    /// Sets the client certificate and private key for mutual TLS, as PEM files.
     #[must_use]
     pub fn certificate(mut self, cert: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Access {
         (self.files.cert, self.files.key) = (Some(cert.into()), Some(key.into()));
         self
     }
 
-    /// The file with this program's token; it is read again for each connection.
+    /// Sets the file that contains the API token. The file is read again for each new connection.
     #[must_use]
     pub fn token_file(mut self, path: impl Into<PathBuf>) -> Access {
         self.token = Token::In(path.into());
         self
     }
 
-    /// This program's token.
+    /// Sets the API token.
     #[must_use]
     pub fn token(mut self, token: impl Into<String>) -> Access {
         self.token = Token::Is(token.into());
@@ -84,7 +88,7 @@ impl Access {
         Ok(Access { tls: self.tls.or(mode), files: Files { ca, cert, key }, token })
     }
 
-    /// `https` is whether an address says so.
+    /// Resolves the options into a dialer and a token. `https` is whether any address starts with `https://`.
     pub(crate) fn ready(self, https: bool) -> Result<(Dialer, Token), FieldError> {
         let Access { tls, files, token } = self.or_environment()?;
         let wanted = https || files != Files::default();
@@ -98,10 +102,10 @@ impl Access {
     }
 }
 
-/// How a header with a token begins.
+/// The prefix of an `authorization` header that carries a token.
 const SCHEME: &[u8] = b"Bearer ";
 
-/// Who a program says that it is.
+/// The source of the API token.
 #[derive(Clone, Default)]
 pub(crate) enum Token {
     #[default]
@@ -120,10 +124,10 @@ impl std::fmt::Debug for Token {
 }
 
 impl Token {
-    /// What each call on a new connection shows.
+    /// Loads the token for the calls on a new connection.
     ///
     /// # Errors
-    /// If the file cannot be read, or holds no token.
+    /// If the file cannot be read, or the token is not a valid header value.
     pub(crate) fn bearer(&self) -> Result<Bearer, TokenProblem> {
         let text = match self {
             Token::None => return Ok(Bearer(None)),
@@ -132,21 +136,22 @@ impl Token {
         };
         let shown = format!("Bearer {}", text.trim()).parse::<AsciiMetadataValue>();
         let mut shown =
-            shown.map_err(|_| TokenProblem("the token has characters that no token has".into()))?;
+            shown.map_err(|_| TokenProblem("the token contains invalid characters".into()))?;
         shown.set_sensitive(true);
         Ok(Bearer(Some(shown)))
     }
 }
 
 impl Token {
-    /// Whether a header `authorization` has it; any does where there is none.
+    /// Returns whether an `authorization` header carries this token. If no token is configured, every header
+    /// matches.
     pub(crate) fn is_shown_by(&self, authorization: Option<&[u8]>) -> bool {
         let Ok(Bearer(own)) = self.bearer() else { return false };
         let Some(own) = own else { return true };
         let shown = authorization.unwrap_or_default().split_at_checked(SCHEME.len());
         let (scheme, shown) = shown.unwrap_or_default();
         let own = &own.as_encoded_bytes()[SCHEME.len()..];
-        // All of it is looked at, so that the time does not tell how much is right.
+        // Compare in constant time, so that timing does not reveal the length of the matching prefix.
         let differs = shown.iter().zip(own).fold(0, |differs, (one, other)| differs | (one ^ other));
         scheme.eq_ignore_ascii_case(SCHEME) && shown.len() == own.len() && differs == 0
     }
@@ -156,16 +161,16 @@ fn unreadable(token_file: &Path, error: &std::io::Error) -> TokenProblem {
     let name = token_file.to_string_lossy();
     let shown = redact_tokens(&name);
     let hint =
-        if shown == name { "" } else { "; this is a token, not a file name: give it in RAFTSMAN_TOKEN" };
-    TokenProblem(format!("the token in {shown} cannot be read: {error}{hint}"))
+        if shown == name { "" } else { "; this is a token, not a file name: set it in RAFTSMAN_TOKEN" };
+    TokenProblem(format!("cannot read the token file {shown}: {error}{hint}"))
 }
 
-/// Why there is no token to show.
+/// The reason why the token could not be loaded.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct TokenProblem(String);
 
-/// Shows the token with each call.
+/// An interceptor that adds the bearer token to each call.
 #[derive(Clone, Debug)]
 pub struct Bearer(Option<AsciiMetadataValue>);
 
@@ -178,15 +183,15 @@ impl Interceptor for Bearer {
     }
 }
 
-/// A caller's mode by its word.
+/// Parses a client's TLS mode: `off`, `prefer` or `require`.
 ///
 /// # Errors
-/// A lower-case fragment that says what would be right.
+/// A lower-case sentence fragment that lists the valid values.
 pub fn mode(word: &str) -> Result<Mode, String> {
     match word {
         "off" => Ok(Mode::Off),
         "prefer" => Ok(Mode::Prefer),
         "require" => Ok(Mode::Require),
-        _ => Err(format!("is {word:?}; give off, prefer or require")),
+        _ => Err(format!("is {word:?}; use off, prefer or require")),
     }
 }

@@ -1,11 +1,11 @@
-//! How long to wait before trying again: first retries come within milliseconds, so that a failover costs little, and
-//! the delays grow, so that a cluster that is down is not hammered.
+//! Exponential backoff with jitter. The first retries come within milliseconds, so that a failover is fast.
+//! Later delays grow, so that an unavailable cluster is not flooded.
 
 use std::time::Duration;
 
-/// The first delay is at most this.
+/// The upper bound of the first delay.
 const FIRST_MS: u64 = 4;
-/// No delay is longer than this: it is what a returned JobTracker may wait to be noticed.
+/// The maximum delay. It bounds how long a recovered JobTracker goes unnoticed.
 const LONGEST_MS: u64 = 250;
 
 /// A doubling delay with jitter; the same seed gives the same delays.
@@ -21,14 +21,14 @@ impl Backoff {
         Backoff { random: fastrand::Rng::with_seed(seed), upper_ms: FIRST_MS }
     }
 
-    /// The next delay; between a quarter and the whole of the present bound, which then doubles.
+    /// Returns a random delay between 25% and 100% of the current bound, and then doubles the bound.
     pub fn next_delay(&mut self) -> Duration {
         let delay = self.random.u64(self.upper_ms / 4..=self.upper_ms);
         self.upper_ms = (self.upper_ms * 2).min(LONGEST_MS);
         Duration::from_millis(delay)
     }
 
-    /// Something worked: the next failure starts small again.
+    /// Restores the initial delay. Call it after a success.
     pub fn reset(&mut self) {
         self.upper_ms = FIRST_MS;
     }

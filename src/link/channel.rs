@@ -1,4 +1,4 @@
-//! How a connection to a JobTracker is made.
+//! Opens a gRPC channel to one JobTracker.
 
 use std::time::Duration;
 
@@ -13,21 +13,24 @@ use crate::wire::FRAME_BYTES;
 
 /// How long a connect may take, after the DNS lookup.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// A ping is sent after so long without traffic: only for connections that nobody waits on, see [`super::Target`]. Every
-/// TaskTracker has one to each JobTracker, and a ping a second on each of them costs more than all their sessions.
+/// The idle time before an HTTP/2 ping. Pings matter only for idle connections, because [`super::Target`]
+/// checks the ones in use. Every TaskTracker has a connection to each JobTracker, and pinging each once a
+/// second would cost more than all sessions together.
 const KEEPALIVE: Duration = Duration::from_secs(10);
-/// The connection is dead when a ping is not answered within this.
+/// The connection is closed if a ping is not acknowledged within this time.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Several of the largest payloads may be under way on one stream.
+/// The HTTP/2 stream window. It lets several of the largest payloads be in flight on one stream.
 const WINDOW_BYTES: u32 = 4 << 20;
 /// The largest message that is received: a page of results.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// A connection that shows the caller's token with each call.
+/// A gRPC channel that adds the caller's token to each call.
 pub type Line = InterceptedService<Channel, Bearer>;
 
+/// Connects to the JobTracker at `address`.
+///
 /// # Errors
-/// If the JobTracker does not accept a connection within a second, or there is no token where there should be one.
+/// If the JobTracker does not accept the connection within a second, or the token cannot be loaded.
 pub(super) async fn connect(way: &Way, address: &Address) -> Result<Line, StdError> {
     let bearer = way.token.bearer()?;
     let connector =

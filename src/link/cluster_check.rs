@@ -12,7 +12,7 @@ use crate::wire::pb;
 /// Node ids remembered per cluster: far more than years of node replacements produce.
 const MEMBERS_MAX: usize = 1_024;
 
-/// What the connected addresses have reported about their clusters.
+/// The cluster identities that the connected addresses have reported.
 #[derive(Debug)]
 pub(super) struct ClusterCheck {
     configured: BTreeSet<Address>,
@@ -73,7 +73,8 @@ impl ClusterCheck {
         true
     }
 
-    /// Forgets and returns the advertised addresses whose cluster no configured address serves any longer.
+    /// Removes and returns the advertised addresses whose cluster is no longer served by any configured
+    /// address.
     pub(super) fn take_outdated(&mut self) -> Vec<Address> {
         let outdated = self.accepted.iter().filter(|(_, report)| !self.is_expected(report));
         let outdated: Vec<Address> = outdated.map(|(address, _)| address.clone()).collect();

@@ -1,9 +1,12 @@
-//! The FailStore: what must not be forgotten until the cluster has it, in an append-only file.
+//! The storage of a FailStore: an append-only file of records that must survive until the cluster
+//! acknowledges them.
 //!
-//! A record is put under a number (an execution, a sequence) before anybody relies on it, and forgotten when it is
-//! acknowledged. A record is in the kernel's hands when `write` returns, so it survives the process; a sync makes it survive
-//! the host. Checksums tell a torn tail, which is cut off; everything before it counts.
-//! The directory also keeps the node's identity, so that a restarted node opens its own store. One process at a time.
+//! Each record is stored under a number, such as an execution id, and removed when it is acknowledged. A
+//! record survives a process crash once `write` returns, and a host crash once it is synced. Checksums detect
+//! a torn tail, which is truncated; all records before it remain valid.
+//!
+//! The directory also stores the node's identity, so that a restarted node keeps it. Only one process can use
+//! a directory at a time.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -17,11 +20,12 @@ use crate::process::{DirectoryLock, private};
 
 /// Length (u32), checksum (u32), tag (u8), number (u64).
 const HEADER_BYTES: usize = 17;
-/// The largest record; a length beyond it is garbage. A batch of submissions is the largest that anybody keeps.
+/// The maximum record size; a greater length indicates corruption. The largest real record is a batch of
+/// submissions.
 const RECORD_BYTES_MAX: usize = 5 << 20;
-/// The file is rewritten when it is larger than this and mostly forgotten.
+/// The file is compacted only when it is larger than this.
 const COMPACT_BYTES_MIN: u64 = 1 << 20;
-/// How many times larger than its live records the file may grow.
+/// The file is compacted when it is this many times larger than its live records.
 const COMPACT_FACTOR: u64 = 4;
 const FILE: &str = "failstore.log";
 const TAG_PUT: u8 = 1;
@@ -35,17 +39,20 @@ pub enum FailStoreError {
     Io { path: PathBuf, source: io::Error },
     #[error("{0} is in use by another process; give each node its own directory")]
     InUse(PathBuf),
-    #[error("record {number} of {path} is of another version; use that version, or another directory")]
+    #[error("record {number} in {path} was written by another version; use that version, or another \
+     directory")]
     Foreign { path: PathBuf, number: u64 },
-    #[error("{path} says {found:?}, which is no identity: remove the file to get a new one")]
+    #[error("{path} contains the invalid identity {found:?}; remove the file to generate a new one")]
     BadIdentity { path: PathBuf, found: String },
     #[error(
-        "{bytes} bytes wait for the cluster and {bytes_max} is the most; they stay, this one was not kept"
+        "the FailStore is full: it holds {bytes} bytes and the limit is {bytes_max}; the new \
+         record was not saved"
     )]
     Full { bytes: usize, bytes_max: usize },
 }
 
-/// Records by number, in memory and, unless it was made without a directory, in a file.
+/// A map of records by number. It is held in memory and, unless created with [`FailStore::in_memory`],
+/// persisted in a file.
 #[derive(Debug)]
 pub struct FailStore {
     live: BTreeMap<u64, Bytes>,
@@ -58,10 +65,10 @@ pub struct FailStore {
 struct Segment {
     path: PathBuf,
     file: File,
-    /// Where the whole records end.
+    /// The offset at which the last complete record ends.
     bytes: u64,
     unsynced: bool,
-    /// A write failed: what is in memory and what the file has differ, so the file is written anew.
+    /// A write failed, so the file differs from memory and the next write must rewrite it.
     broken: bool,
     _lock: DirectoryLock,
 }
@@ -72,10 +79,11 @@ impl FailStore {
         FailStore { live: BTreeMap::new(), live_bytes: 0, bytes_max, file: None }
     }
 
-    /// Opens the store of `directory`, made if it is missing, that holds at most `bytes_max` bytes of live records.
+    /// Opens the store in `directory`, which is created if it does not exist. `bytes_max` limits the size of
+    /// the live records.
     ///
     /// # Errors
-    /// If the directory cannot be used or another process uses it. A torn tail is no error.
+    /// If the directory cannot be used or another process is using it. A torn tail is not an error.
     pub fn open(directory: &Path, bytes_max: usize) -> Result<FailStore, FailStoreError> {
         private::create_directory(directory).map_err(at(directory))?;
         let path = directory.join("lock");
@@ -97,22 +105,23 @@ impl FailStore {
         Ok(FailStore { live, live_bytes, bytes_max, file: Some(segment) })
     }
 
-    /// What the store of `directory` holds, also while a process uses it; nothing is changed.
+    /// Reads the records in `directory` without modifying them. This also works while a process is using the
+    /// store.
     ///
     /// # Errors
-    /// If there is no store or it cannot be read.
+    /// If the directory has no store or cannot be read.
     pub fn look(directory: &Path) -> Result<BTreeMap<u64, Bytes>, FailStoreError> {
         let path = directory.join(FILE);
         let bytes = fs::read(&path).map_err(at(&path))?;
         Ok(replay(&bytes).0)
     }
 
-    /// What is not acknowledged yet, by number.
+    /// Returns the unacknowledged records in ascending order of their numbers.
     pub fn live(&self) -> impl Iterator<Item = (u64, &Bytes)> {
         self.live.iter().map(|(number, record)| (*number, record))
     }
 
-    /// The same from a number on.
+    /// Like [`FailStore::live`], but starts at `number`.
     pub fn live_from(&self, number: u64) -> impl Iterator<Item = (u64, &Bytes)> {
         self.live.range(number..).map(|(number, record)| (*number, record))
     }
@@ -130,11 +139,11 @@ impl FailStore {
         self.live.is_empty()
     }
 
-    /// Keeps `records`; one that is kept already is replaced. They survive the process when this returns.
+    /// Stores `records`, replacing any with the same number. Once this returns, they survive a process crash.
     ///
     /// # Errors
-    /// [`FailStoreError::Full`] keeps none of them. After an error of the file they are kept in memory only, until a later
-    /// call can write the file anew.
+    /// With [`FailStoreError::Full`], none is stored. After an I/O error they are held only in memory, until
+    /// a later call rewrites the file.
     pub fn put(&mut self, records: Vec<(u64, Bytes)>) -> Result<(), FailStoreError> {
         let added: usize = records.iter().map(|(_, record)| record.len()).sum();
         if self.live_bytes + added > self.bytes_max {
@@ -149,7 +158,8 @@ impl FailStore {
         self.append(&frames)
     }
 
-    /// Forgets what was acknowledged. If this is lost, it is sent and acknowledged again.
+    /// Removes acknowledged records. If a crash loses the removal, the records are sent and acknowledged
+    /// again.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -168,7 +178,7 @@ impl FailStore {
         self.compact()
     }
 
-    /// Forgets every record up to `number`: all of them or, if the process ends meanwhile, none.
+    /// Atomically removes every record up to and including `number`.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -185,7 +195,8 @@ impl FailStore {
         self.compact()
     }
 
-    /// Makes what was written survive the host; cheap when nothing was.
+    /// Syncs the file, so that its records survive a host crash. Does nothing if there were no writes since
+    /// the last sync.
     ///
     /// # Errors
     /// If the disk fails.
@@ -195,7 +206,8 @@ impl FailStore {
         segment.file.sync_data().map_err(at(&segment.path))
     }
 
-    /// A second handle on the file, for a sync on another thread; `None` when nothing was written since the last one.
+    /// Returns a second handle to the file, for syncing it on another thread. `None` if there were no writes
+    /// since the last sync.
     pub fn unsynced(&mut self) -> Option<File> {
         let segment = self.file.as_mut().filter(|segment| segment.unsynced)?;
         segment.unsynced = false;
@@ -205,13 +217,13 @@ impl FailStore {
     fn append(&mut self, frames: &[u8]) -> Result<(), FailStoreError> {
         let Some(segment) = &mut self.file else { return Ok(()) };
         if segment.broken {
-            // All that is live is in memory, these records too.
+            // Memory holds all live records, including the new ones.
             return self.rewrite();
         }
         segment.append(frames)
     }
 
-    /// Rewrites the file when most of it is forgotten.
+    /// Rewrites the file if most of its records have been removed.
     fn compact(&mut self) -> Result<(), FailStoreError> {
         let Some(segment) = &self.file else { return Ok(()) };
         if segment.bytes < COMPACT_BYTES_MIN.max(COMPACT_FACTOR * self.live_bytes as u64) {
@@ -220,7 +232,7 @@ impl FailStore {
         self.rewrite()
     }
 
-    /// Writes what is live: a new file takes the old one's name at once or not at all.
+    /// Writes the live records to a new file, which atomically replaces the old one.
     fn rewrite(&mut self) -> Result<(), FailStoreError> {
         let Some(segment) = &mut self.file else { return Ok(()) };
         let frames = frames(&self.live);
@@ -228,7 +240,7 @@ impl FailStore {
         let mut file = private::create(&new).map_err(at(&new))?;
         file.write_all(&frames).and_then(|()| file.sync_data()).map_err(at(&new))?;
         fs::rename(&new, &segment.path).map_err(at(&segment.path))?;
-        // From here on the new file is the one: what were written to the old one would be lost.
+        // Switch to the new file before anything else can fail, because writes to the old one would be lost.
         (segment.file, segment.bytes) = (file, frames.len() as u64);
         (segment.unsynced, segment.broken) = (true, false);
         sync_directory(&segment.path)
@@ -236,11 +248,13 @@ impl FailStore {
 }
 
 impl Segment {
-    /// After an error the file ends where it ended before, if the disk lets it, and is to be written anew.
+    /// Appends `frames`. After an error, tries to truncate the file to its previous length and marks it for a
+    /// rewrite.
     fn append(&mut self, frames: &[u8]) -> Result<(), FailStoreError> {
         if let Err(error) = self.file.write_all(frames) {
             self.broken = true;
-            // A torn record would hide what comes after it; if this fails too, the file is still written anew.
+            // A torn record would hide all later ones. If the truncation fails too, the rewrite still repairs
+            // the file.
             let _ = self.file.set_len(self.bytes).and_then(|()| self.file.seek(SeekFrom::Start(self.bytes)));
             return Err(at(&self.path)(error));
         }
@@ -250,16 +264,16 @@ impl Segment {
     }
 }
 
-/// A file's name survives the host only with its directory.
+/// Syncs the parent directory of `path`, which makes the file's directory entry durable.
 fn sync_directory(path: &Path) -> Result<(), FailStoreError> {
-    let directory = path.parent().expect("it is a file in the store's directory");
+    let directory = path.parent().expect("the path is inside the store's directory");
     File::open(directory).and_then(|directory| directory.sync_all()).map_err(at(directory))
 }
 
-/// The identity that `directory` keeps; at first use it takes `fresh`.
+/// Returns the identity stored in `directory`. On first use, stores and returns the result of `fresh`.
 ///
 /// # Errors
-/// If the directory cannot be used or the file holds no identity.
+/// If the directory cannot be used or the stored identity is invalid.
 pub fn identity(directory: &Path, fresh: impl FnOnce() -> Identity) -> Result<Identity, FailStoreError> {
     private::create_directory(directory).map_err(at(directory))?;
     let path = directory.join("identity");
@@ -281,7 +295,7 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> FailStoreError {
     |source| FailStoreError::Io { path, source }
 }
 
-/// A file that says what is live, and nothing else.
+/// Encodes the content of a file that has only the live records.
 pub(super) fn frames(live: &BTreeMap<u64, Bytes>) -> Vec<u8> {
     let bytes: usize = live.values().map(Bytes::len).sum();
     let mut frames = Vec::with_capacity(bytes + live.len() * HEADER_BYTES);
@@ -302,7 +316,7 @@ fn frame(into: &mut Vec<u8>, tag: u8, number: u64, record: &[u8]) {
     into.extend_from_slice(record);
 }
 
-/// The live records, and how many bytes of the file are whole records.
+/// Decodes a file. Returns the live records and the length of its valid prefix.
 pub(super) fn replay(bytes: &[u8]) -> (BTreeMap<u64, Bytes>, u64) {
     let mut live = BTreeMap::new();
     let mut rest = bytes;
@@ -317,7 +331,8 @@ pub(super) fn replay(bytes: &[u8]) -> (BTreeMap<u64, Bytes>, u64) {
     (live, (bytes.len() - rest.len()) as u64)
 }
 
-/// The first record of `bytes` and what follows it; `None` at the end and at a torn or foreign record.
+/// Returns the first frame's tag, number and record, and the remaining bytes. `None` at the end, or if the
+/// frame is torn or has an unknown tag.
 fn read_frame(bytes: &[u8]) -> Option<(u8, u64, &[u8], &[u8])> {
     let (length, rest) = bytes.split_first_chunk::<4>()?;
     let (checksum, rest) = rest.split_first_chunk::<4>()?;
@@ -402,12 +417,12 @@ mod tests {
             assert_eq!(
                 numbers(&store).last(),
                 Some(&77),
-                "what is written after a torn tail counts, cut at {length}"
+                "a record written after a torn tail must survive, cut at {length}"
             );
         }
     }
 
-    /// A file of the store's that the kernel lets write nothing: a full disk, for the code above it.
+    /// Simulates a full disk by replacing the store's file with /dev/full. Returns the real file.
     fn unwritable(store: &mut FailStore) -> File {
         let segment = store.file.as_mut().unwrap();
         std::mem::replace(&mut segment.file, OpenOptions::new().write(true).open("/dev/full").unwrap())
@@ -418,15 +433,15 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let mut store = FailStore::open(directory.path(), MIB).unwrap();
         store.put(vec![record(1), record(2)]).unwrap();
-        // The disk takes half a record before it is full, and then nothing.
+        // The disk fills up halfway through a record.
         let path = directory.path().join(FILE);
         let mut torn = Vec::new();
         frame(&mut torn, TAG_PUT, 3, b"record 3");
         store.file.as_mut().unwrap().file.write_all(&torn[..10]).unwrap();
         let _file = unwritable(&mut store);
         store.put(vec![record(3)]).expect_err("the disk is full");
-        assert_eq!(numbers(&store), [1, 2, 3], "in memory it is kept");
-        // The disk has room again.
+        assert_eq!(numbers(&store), [1, 2, 3], "the record is still in memory");
+        // The disk has free space again.
         store.put(vec![record(4)]).unwrap();
         store.forget([1]).unwrap();
         drop(store);
@@ -464,7 +479,7 @@ mod tests {
     fn it_is_bounded_and_what_is_kept_stays() {
         let mut store = FailStore::in_memory(20);
         store.put(vec![record(1), record(2)]).unwrap();
-        let full = store.put(vec![record(3)]).expect_err("8 bytes too many");
+        let full = store.put(vec![record(3)]).expect_err("the record exceeds the limit");
         assert!(matches!(full, FailStoreError::Full { bytes: 16, bytes_max: 20 }), "{full}");
         store.forget([1]).unwrap();
         store.put(vec![record(3)]).unwrap();

@@ -1,12 +1,12 @@
-//! A FailStore's file as any bytes: what counts of it, counts again.
+//! The fuzz target for the FailStore file format.
 
 use super::fail_store::{frames, replay};
 
-/// The whole records of the file, and nothing after the first that is none.
+/// Decodes arbitrary bytes, and checks that truncating or rewriting the file preserves the decoded records.
 pub(crate) fn fail_store(data: &[u8]) {
     let (live, whole) = replay(data);
-    let kept = &data[..usize::try_from(whole).expect("no more than there is")];
-    assert_eq!(replay(kept), (live.clone(), whole), "what is cut off did not count");
+    let kept = &data[..usize::try_from(whole).expect("the valid prefix is within the input")];
+    assert_eq!(replay(kept), (live.clone(), whole), "truncating the invalid tail must not change the records");
     let again = frames(&live);
-    assert_eq!(replay(&again), (live, again.len() as u64), "a file written anew says the same");
+    assert_eq!(replay(&again), (live, again.len() as u64), "a rewritten file must have the same records");
 }

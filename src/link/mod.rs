@@ -1,9 +1,9 @@
-//! A connection that follows the leader.
+//! A connection to the cluster that follows the leader.
 //!
-//! It subscribes to available and unavailable at every JobTracker it knows, keeps one HTTP/2 connection to each, and
-//! always says which of them to use now. A broken connection is noticed at once and the others are used in the same
-//! millisecond; one that goes into a black hole within three seconds of the first answer that it owes. Not here: what is
-//! sent, and whether it may be sent again (`client`, `tasktracker`).
+//! It keeps one HTTP/2 connection to every known JobTracker, subscribes to leadership changes on each, and
+//! publishes which JobTracker to use. A broken connection is replaced by another one immediately. An
+//! unresponsive one is detected within three seconds of waiting for a response. The `client` and
+//! `tasktracker` modules decide which requests to send and retry.
 
 mod access;
 mod backoff;
@@ -40,16 +40,16 @@ use cluster_check::{ClusterCheck, Configured};
 use pb::leadership_service_client::LeadershipServiceClient;
 use roster::Roster;
 
-/// Where a JobTracker listens when nothing else is said.
+/// The JobTracker address that is used if none is configured.
 const ADDRESS_DEFAULT: &str = "127.0.0.1:5870";
-/// How long a JobTracker may take to answer a subscription.
+/// How long a JobTracker may take to respond to a subscription.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// When one JobTracker has refused, the others may take so long to do otherwise.
+/// After one JobTracker rejects the connection, the others get this long to accept it.
 const OTHERS_WITHIN: Duration = Duration::from_millis(300);
-/// Whoever waits for a JobTracker hears something within this, or the connection is in doubt.
+/// A caller that waits this long for a message triggers a health check of the connection.
 const SILENCE: Duration = Duration::from_secs(2);
 
-/// Whom to ask first, and how.
+/// The initial JobTracker addresses and the means to connect to them.
 #[derive(Clone, Debug)]
 pub(crate) struct Way {
     pub(crate) addresses: Vec<Address>,
@@ -57,27 +57,28 @@ pub(crate) struct Way {
     pub(crate) token: Token,
 }
 
-/// The list that was given, else RAFTSMAN_ADDR, else this host.
+/// Resolves the connection settings. The addresses come from `given`, RAFTSMAN_ADDR or the default, in that
+/// order.
 ///
 /// # Errors
-/// If an address is wrong, there is none, or there is no TLS as it is wanted.
+/// If an address, the TLS options or the token is invalid.
 pub(crate) fn way(given: Option<&str>, access: Access) -> Result<Way, FieldError> {
     let from_environment = std::env::var("RAFTSMAN_ADDR").ok().filter(|list| !list.is_empty());
     let list = given.map(str::to_owned).or(from_environment).unwrap_or_else(|| ADDRESS_DEFAULT.into());
     let addresses = Address::parse_list(&list).map_err(|problem| FieldError::new("addresses", problem))?;
     let https = list.split(',').any(|address| address.trim().starts_with("https://"));
     let (dialer, token) = access.ready(https)?;
-    // Later it is read with each connection; who begins without it has named the wrong file.
+    // The token file is read again for each connection. Checking it now reports a wrong path at startup.
     token.bearer().map_err(|problem| FieldError::new("token", problem.to_string()))?;
     Ok(Way { addresses, dialer, token })
 }
 
-/// Whom to talk to now.
+/// A JobTracker to send calls to, with its open channel.
 #[derive(Clone)]
 pub struct Target {
     pub address: Address,
     pub channel: Line,
-    /// Whether it is the leader; others forward to it.
+    /// Whether this JobTracker is the leader. A follower forwards calls to the leader.
     pub leads: bool,
     connection: Arc<Connection>,
 }
@@ -89,16 +90,17 @@ impl fmt::Debug for Target {
 }
 
 impl Target {
-    /// Whether both mean the same connection to the same JobTracker.
+    /// Returns whether both targets use the same connection to the same JobTracker.
     pub fn is_same(&self, other: &Target) -> bool {
         self.address == other.address && self.connection.number == other.connection.number
     }
 
-    /// Waits for what comes on this connection. When it takes long, the JobTracker is asked whether it still answers,
-    /// and if it does not, this ends. So black holes are noticed by those who wait, and pings can be rare.
+    /// Awaits `pending` while monitoring this connection. A long wait triggers health checks, and a failed
+    /// check closes the connection. Waiting callers thus detect an unresponsive peer, so keepalive pings can
+    /// be rare.
     ///
     /// # Errors
-    /// If the connection is not used any more.
+    /// If the connection is closed first.
     pub(crate) async fn hear<T>(&self, coming: impl Future<Output = T>) -> Result<T, Status> {
         let doubt = async {
             loop {
@@ -110,24 +112,24 @@ impl Target {
             biased;
             came = coming => Ok(came),
             () = self.connection.gone.cancelled() => {
-                let why = format!("the connection to {} is of no use any more", self.address);
+                let why = format!("the connection to {} was closed", self.address);
                 Err(Status::from_error(Box::new(io::Error::new(io::ErrorKind::ConnectionAborted, why))))
             }
-            () = doubt => unreachable!("it goes on for ever"),
+            () = doubt => unreachable!("the health check loop never ends"),
         }
     }
 }
 
-/// What a link knows at one moment.
+/// A snapshot of the known leader and of the JobTracker in use.
 #[derive(Clone, Debug, Default)]
 pub struct View {
-    /// Whom to talk to; `None` while no connection is up.
+    /// The JobTracker to send calls to. `None` while no connection is up.
     pub target: Option<Target>,
-    /// The leader of the highest term heard of, whether or not it can be reached.
+    /// The leader of the highest known term, whether or not it is reachable.
     pub leader: Option<Leader>,
 }
 
-/// A handle on the connections; they end with the last clone.
+/// A handle to the connections to all JobTrackers. They close when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Link {
     shared: Arc<Shared>,
@@ -138,11 +140,11 @@ pub struct Link {
 struct Shared {
     state: Mutex<State>,
     view: watch::Sender<View>,
-    /// Why the last one who did not want to talk did not.
+    /// The most recent error with which a JobTracker rejected a connection.
     refusal: watch::Sender<Option<Fault>>,
     closed: CancellationToken,
     way: Way,
-    /// Spreads those who cannot reach the leader over the other JobTrackers, and seeds the back-off.
+    /// Seeds the backoff, and spreads clients that cannot reach the leader over the other JobTrackers.
     seed: u64,
 }
 
@@ -159,16 +161,17 @@ struct State {
 
 #[derive(Debug)]
 struct Connection {
-    /// Tells one connection to an address from the next one.
+    /// Distinguishes successive connections to the same address.
     number: u64,
-    /// Somebody has waited on it for long.
+    /// Requests a health check, because a caller has waited for a long time.
     doubted: Notify,
-    /// It is not used any more.
+    /// Cancelled when the connection is closed.
     gone: CancellationToken,
 }
 
 impl Link {
-    /// Starts to follow the JobTrackers of `way`, which tell of the others. Needs a tokio runtime.
+    /// Starts connecting to the JobTrackers in `config`, and discovers the others from them. Requires a tokio
+    /// runtime.
     pub(crate) fn open(way: Way, seed: u64) -> Link {
         let closed = CancellationToken::new();
         let state = State {
@@ -192,28 +195,29 @@ impl Link {
         Link { shared, _open: Arc::new(closed.drop_guard()) }
     }
 
-    /// What its connections show.
+    /// Returns the token that the connections authenticate with.
     pub(crate) fn token(&self) -> &Token {
         &self.shared.way.token
     }
 
-    /// What is known now, and every change of it.
+    /// Subscribes to the current view and its changes.
     pub fn watch(&self) -> watch::Receiver<View> {
         self.shared.view.subscribe()
     }
 
-    /// Whom to talk to; waits while no connection is up.
+    /// Returns the JobTracker to send calls to. Waits while no connection is up.
     pub async fn target(&self) -> Target {
         let mut view = self.watch();
         loop {
             if let Some(target) = view.borrow_and_update().target.clone() {
                 return target;
             }
-            view.changed().await.expect("the sender lives in self");
+            view.changed().await.expect("self owns the sender");
         }
     }
 
-    /// Whoever was given first and answers, leader or not: for what he has himself. Waits while no connection is up.
+    /// Returns the first configured JobTracker that is connected, for reading its local state. Falls back to
+    /// any connected JobTracker, and waits while there is none.
     pub async fn asked(&self) -> Target {
         let target = self.target().await;
         let state = self.shared.state.lock();
@@ -221,20 +225,21 @@ impl Link {
         asked.unwrap_or(target)
     }
 
-    /// Why nobody wants to talk to this program, once a JobTracker has said so and no other one does.
+    /// Waits until a JobTracker rejects the connection, and returns the error after a short delay in which
+    /// another JobTracker may accept it.
     pub async fn refused(&self) -> Fault {
         let mut refusal = self.shared.refusal.subscribe();
-        let said = refusal.wait_for(Option::is_some).await.expect("the sender lives in self").clone();
+        let said = refusal.wait_for(Option::is_some).await.expect("self owns the sender").clone();
         tokio::time::sleep(OTHERS_WITHIN).await;
-        said.expect("it was waited for")
+        said.expect("wait_for returned a value that is Some")
     }
 
-    /// All addresses that are followed, for messages to people.
+    /// Returns all known addresses, for use in messages.
     pub fn addresses(&self) -> Vec<Address> {
         self.shared.state.lock().roster.addresses().cloned().collect()
     }
 
-    /// A call on this connection failed below gRPC: it is not used again until it is made anew.
+    /// Reports a transport error on `target`. Its connection is closed and then re-established.
     pub fn broken(&self, target: &Target) {
         self.shared.change(|state| {
             let open = state.connections.get(&target.address);
@@ -252,7 +257,7 @@ impl State {
         Some(Target { leads, address: address.clone(), channel, connection })
     }
 
-    /// Tells all who wait on the connection that it is not used any more.
+    /// Closes the connection to `address` and wakes all callers that are waiting on it.
     fn close(&mut self, address: &Address) {
         if let Some((_, connection)) = self.connections.remove(address) {
             connection.gone.cancel();
@@ -262,7 +267,7 @@ impl State {
 }
 
 impl Shared {
-    /// Changes what is known and tells it when the choice is another.
+    /// Applies `change` to the state, and notifies watchers if the target or the leader changed.
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.state.lock();
         change(&mut state);
@@ -281,12 +286,12 @@ impl Shared {
 
     fn look(&self, state: &State) -> View {
         let leader = state.roster.leader().cloned();
-        let salt = usize::try_from(self.seed % 1024).expect("less than 1024");
+        let salt = usize::try_from(self.seed % 1024).expect("the remainder is less than 1024");
         let target = state.roster.choose(salt).and_then(|address| state.target(&address));
         View { target, leader }
     }
 
-    /// One task for each address that has none.
+    /// Spawns a connection task for each address that has none.
     fn follow_all(self: &Arc<Shared>) {
         let mut state = self.state.lock();
         let known: Vec<Address> = state.roster.addresses().cloned().collect();
@@ -305,7 +310,7 @@ impl Shared {
         let forever = async {
             loop {
                 let why = self.follow_once(&address, &mut backoff).await;
-                tracing::debug!(%address, %why, "the connection to a jobtracker ended");
+                tracing::debug!(%address, %why, "connection to a JobTracker ended");
                 self.change(|state| state.close(&address));
                 tokio::time::sleep(backoff.next_delay()).await;
             }
@@ -313,7 +318,7 @@ impl Shared {
         closed.run_until_cancelled(forever).await;
     }
 
-    /// Connects, subscribes and listens until that ends; returns why.
+    /// Connects, subscribes and processes updates until the connection ends. Returns the reason.
     async fn follow_once(self: &Arc<Shared>, address: &Address, backoff: &mut Backoff) -> String {
         let channel = match channel::connect(&self.way, address).await {
             Ok(channel) => channel,
@@ -330,10 +335,11 @@ impl Shared {
             Ok(stream) => stream,
             Err(status) => {
                 let why = deepest(&status);
-                // What comes without details is HTTP/2's own word for a connection that is not safe enough.
+                // PERMISSION_DENIED without details comes from HTTP/2's INADEQUATE_SECURITY error, which a
+                // TLS-only port returns.
                 let is_plain = status.code() == Code::PermissionDenied && status.details().is_empty();
                 if is_plain {
-                    let text = format!("{address} speaks TLS only; use https://{address}");
+                    let text = format!("{address} accepts only TLS; use https://{address}");
                     self.refused(Fault::not_applied(Reason::NoJobTracker, text));
                 } else if [Code::Unauthenticated, Code::PermissionDenied].contains(&status.code()) {
                     self.refused(status.into());
@@ -346,31 +352,31 @@ impl Shared {
         loop {
             let told = tokio::select! {
                 told = stream.message() => told,
-                () = connection.gone.cancelled() => return "a call on it failed".into(),
+                () = connection.gone.cancelled() => return "the connection was closed after a failed call".into(),
                 () = connection.doubted.notified() => match subscribe(&mut client).await {
                     Ok(_) => continue,
-                    Err(status) => return format!("it was silent: {status}"),
+                    Err(status) => return format!("the health check failed: {status}"),
                 },
             };
             match told {
                 Ok(Some(told)) if self.is_own_cluster(address, &told) => {
                     self.heard(address, told, new.take())
                 }
-                Ok(Some(_)) => return "it belongs to another cluster".into(),
-                Ok(None) => return "the jobtracker ended the subscription".into(),
-                Err(status) => return format!("the subscription broke: {status}"),
+                Ok(Some(_)) => return "the JobTracker belongs to another cluster".into(),
+                Ok(None) => return "the JobTracker ended the subscription".into(),
+                Err(status) => return format!("the subscription failed: {status}"),
             }
             backoff.reset();
             self.follow_all();
         }
     }
 
-    /// Told once, until it is another one.
+    /// Publishes and logs a rejection, unless it repeats the previous one.
     fn refused(&self, fault: Fault) {
         self.refusal.send_if_modified(|last| {
             let is_new = last.as_ref().is_none_or(|last| last.message != fault.message);
             if is_new {
-                tracing::warn!(%fault, "a jobtracker does not talk to this program");
+                tracing::warn!(%fault, "connection to a JobTracker was rejected");
                 *last = Some(fault);
             }
             is_new
@@ -400,7 +406,8 @@ impl Shared {
         is_own
     }
 
-    /// The first message shows that the JobTracker is up.
+    /// Applies a leadership update. `new` is set for the first message of a connection, which shows that the
+    /// JobTracker is up.
     fn heard(&self, from: &Address, told: pb::SubscribeResponse, new: Option<(Line, Arc<Connection>)>) {
         self.change(|state| {
             if let Some(new) = new {
@@ -418,7 +425,7 @@ impl Shared {
     }
 }
 
-/// The cause that says most.
+/// Returns the message of the innermost error.
 fn deepest(error: &(dyn std::error::Error + 'static)) -> String {
     let mut error = error;
     while let Some(cause) = error.source() {
@@ -427,7 +434,7 @@ fn deepest(error: &(dyn std::error::Error + 'static)) -> String {
     error.to_string()
 }
 
-/// Whether it is what happens to everybody whose JobTracker is away.
+/// Returns whether this is an ordinary connection failure, as opposed to a TLS or token misconfiguration.
 fn is_usual(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut chain = std::iter::successors(Some(error), |error| error.source());
     !chain.any(|error| match error.downcast_ref::<io::Error>() {
@@ -436,14 +443,15 @@ fn is_usual(error: &(dyn std::error::Error + 'static)) -> bool {
     })
 }
 
-/// Asks a JobTracker for its news; it answers at once if it answers at all.
+/// Subscribes to leadership updates. A healthy JobTracker responds immediately, so this also serves as a
+/// health check.
 async fn subscribe(
     client: &mut LeadershipServiceClient<Line>,
 ) -> Result<Streaming<pb::SubscribeResponse>, Status> {
     match tokio::time::timeout(SUBSCRIBE_TIMEOUT, client.subscribe(pb::SubscribeRequest {})).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(status),
-        Err(_) => Err(Status::deadline_exceeded(format!("no answer within {SUBSCRIBE_TIMEOUT:?}"))),
+        Err(_) => Err(Status::deadline_exceeded(format!("no response within {SUBSCRIBE_TIMEOUT:?}"))),
     }
 }
 

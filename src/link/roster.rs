@@ -1,7 +1,7 @@
-//! Which JobTracker to talk to. Pure: what was heard comes in, a choice goes out.
+//! Chooses the JobTracker to use from leadership updates and connection states. It does no I/O.
 //!
-//! The highest term wins, whoever tells it. The leader is asked directly while its connection is up, else any other
-//! JobTracker that is up, since each forwards and relays.
+//! The highest term wins, whichever JobTracker reports it. The leader is used while its connection is up.
+//! Otherwise any connected JobTracker is used, because followers forward to the leader.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::wire::pb;
 
-/// No cluster is larger; more addresses than this are not followed.
+/// The maximum number of addresses that are followed. No cluster is this large.
 const ADDRESSES_MAX: usize = 32;
 
 /// `host:port` of a JobTracker's client port.
@@ -17,10 +17,10 @@ const ADDRESSES_MAX: usize = 32;
 pub struct Address(Arc<str>);
 
 impl Address {
-    /// Reads `host:port`, with or without `http://` or `https://` before it.
+    /// Parses `host:port`, with an optional `http://` or `https://` prefix.
     ///
     /// # Errors
-    /// A lower-case fragment that says what would be right.
+    /// A lower-case sentence fragment with an example of a valid address.
     pub fn parse(text: &str) -> Result<Address, String> {
         let text = text.trim();
         let bare = ["http://", "https://"].iter().find_map(|scheme| text.strip_prefix(scheme));
@@ -32,10 +32,10 @@ impl Address {
             .ok_or_else(|| format!("{text:?} is not an address such as 127.0.0.1:5870"))
     }
 
-    /// Reads a list with commas between its addresses.
+    /// Parses a comma-separated list of addresses.
     ///
     /// # Errors
-    /// If one is wrong, or there is none.
+    /// If the list is empty or an address is invalid.
     pub fn parse_list(text: &str) -> Result<Vec<Address>, String> {
         text.split(',').map(Address::parse).collect()
     }
@@ -57,7 +57,7 @@ impl fmt::Debug for Address {
     }
 }
 
-/// The leader of the highest term that was heard of.
+/// The leader of the highest known term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
     pub address: Address,
@@ -66,15 +66,15 @@ pub struct Leader {
     pub term: u64,
 }
 
-/// What is known of the JobTrackers.
+/// The known JobTrackers, their connection states and the leader.
 #[derive(Debug, Default)]
 pub(super) struct Roster {
-    /// Those that were known from the beginning, in the order in which they were given.
+    /// The configured addresses, in their configured order.
     given: Vec<Address>,
     /// Every address with whether its connection is up.
     addresses: BTreeMap<Address, bool>,
     leader: Option<Leader>,
-    /// The highest term that anybody told.
+    /// The highest term that any JobTracker has reported.
     term: u64,
 }
 
@@ -97,7 +97,7 @@ impl Roster {
         self.addresses.insert(address.clone(), true);
     }
 
-    /// A lost connection to the leader leaves the leader known: others may still relay to it.
+    /// Marks a connection as down. The leader stays known, because other JobTrackers may still reach it.
     pub(super) fn down(&mut self, address: &Address) {
         self.addresses.insert(address.clone(), false);
     }
@@ -125,7 +125,8 @@ impl Roster {
         }
     }
 
-    /// A follower that lost its leader proves nothing about the leader; the leader's own word, or a higher term, does.
+    /// Clears the leader if it reported its own unavailability or a higher term exists. A follower that lost
+    /// contact proves nothing about the leader.
     fn unavailable(&mut self, from: &Address, unavailable: pb::Unavailable) {
         let deposed = self.leader.as_ref().is_some_and(|leader| {
             unavailable.term > leader.term || (leader.address == *from && unavailable.term >= leader.term)
@@ -147,12 +148,13 @@ impl Roster {
         Some(address)
     }
 
-    /// The first of the given ones whose connection is up, whoever leads.
+    /// Returns the first configured address whose connection is up, whether or not it is the leader.
     pub(super) fn asked(&self) -> Option<&Address> {
         self.given.iter().find(|address| self.addresses.get(address).copied().unwrap_or(false))
     }
 
-    /// The leader if its connection is up, else the `salt`th of the others that are up, else none.
+    /// Returns the leader if its connection is up. Otherwise `salt` selects one of the connected JobTrackers,
+    /// if there is any.
     pub(super) fn choose(&self, salt: usize) -> Option<Address> {
         let is_up = |address: &Address| self.addresses.get(address).copied().unwrap_or(false);
         if let Some(leader) = self.leader.as_ref().filter(|leader| is_up(&leader.address)) {
@@ -238,7 +240,7 @@ mod tests {
         roster.heard(&address(1), unavailable(9));
         assert!(roster.leader().is_none());
         roster.heard(&address(3), available(2, 8));
-        assert!(roster.leader().is_none(), "term 9 was seen, so 8 is over");
+        assert!(roster.leader().is_none(), "term 8 is stale after term 9");
     }
 
     #[test]
@@ -251,7 +253,7 @@ mod tests {
         let jobtrackers = (1..100).map(tell).collect();
         roster.heard(&address(1), pb::SubscribeResponse { jobtrackers, ..Default::default() });
         assert_eq!(roster.addresses().count(), ADDRESSES_MAX);
-        assert_eq!(roster.choose(5), None, "nobody is up");
+        assert_eq!(roster.choose(5), None, "no connection is up");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! A link against JobTrackers that only lead or do not lead.
+//! Tests the cluster connection against fake JobTrackers that implement only the leadership service.
 
 use std::net::SocketAddr;
 
@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 use super::*;
 use pb::leadership_service_server::{LeadershipService, LeadershipServiceServer};
 
-/// What a fake JobTracker says about the leadership; a change is told to its subscribers.
+/// The leadership that a fake JobTracker publishes to its subscribers, and its number of subscriptions.
 #[derive(Clone, Debug)]
 pub(crate) struct FakeLeadership(pub(crate) watch::Sender<pb::SubscribeResponse>, watch::Sender<u64>);
 
@@ -28,7 +28,7 @@ impl FakeLeadership {
     }
 }
 
-/// In plain text.
+/// Returns a configuration without TLS or a token.
 fn way(addresses: impl IntoIterator<Item = Address>) -> Way {
     Way { addresses: addresses.into_iter().collect(), dialer: Dialer::plain(), token: Token::None }
 }
@@ -47,7 +47,7 @@ impl LeadershipService for FakeLeadership {
     }
 }
 
-/// A server on a free port of the loopback with threads of its own, so that dropping it is like a kill.
+/// A server on a free loopback port. It has its own runtime, so dropping it is like killing a process.
 #[derive(Debug)]
 pub(crate) struct FakeServer {
     pub(crate) address: SocketAddr,
@@ -61,34 +61,33 @@ impl FakeServer {
         FakeServer::start_on(socket, make).await
     }
 
-    /// On a socket that is bound: until now nobody answered there.
+    /// Starts listening on a socket that is already bound.
     pub(crate) async fn start_on(
         socket: TcpSocket,
         make: impl FnOnce(SocketAddr) -> Router + Send + 'static,
     ) -> FakeServer {
         let mut builder = tokio::runtime::Builder::new_multi_thread();
-        let threads = builder.worker_threads(1).enable_all().build().expect("a thread more");
+        let threads = builder.worker_threads(1).enable_all().build().expect("the runtime starts");
         let bound = threads.spawn(async move {
-            let listener = socket.listen(1024).expect("it is bound");
-            let address = listener.local_addr().expect("it is bound");
+            let listener = socket.listen(1024).expect("the socket is bound");
+            let address = listener.local_addr().expect("the socket is bound");
             let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
             tokio::spawn(make(address).serve_with_incoming(incoming));
             address
         });
-        FakeServer { address: bound.await.expect("it was bound"), threads: Some(threads) }
+        FakeServer { address: bound.await.expect("the server starts"), threads: Some(threads) }
     }
 
-    /// Keeps its connections open and reads nothing more from them, as a black hole does, until the returned one is
-    /// dropped.
+    /// Makes the server unresponsive, with its connections still open, until the returned sender is dropped.
     fn freeze(&self) -> std::sync::mpsc::Sender<()> {
         let (thaw, frozen) = std::sync::mpsc::channel();
-        let threads = self.threads.as_ref().expect("it runs until it is dropped");
+        let threads = self.threads.as_ref().expect("the runtime exists until drop");
         threads.spawn(async move { frozen.recv() });
         thaw
     }
 
     pub(crate) fn address(&self) -> Address {
-        Address::parse(&self.address.to_string()).expect("a socket address is one")
+        Address::parse(&self.address.to_string()).expect("a socket address is valid")
     }
 }
 
@@ -122,7 +121,7 @@ impl FakeNode {
 async fn until(link: &Link, what: impl Fn(&View) -> bool) -> View {
     let mut view = link.watch();
     let found = tokio::time::timeout(Duration::from_secs(20), view.wait_for(|view| what(view))).await;
-    found.expect("it happens within 20 s").expect("the link lives").clone()
+    found.expect("the condition holds within 20 s").expect("the connection is open").clone()
 }
 
 fn leads(node: &FakeNode) -> impl Fn(&View) -> bool {
@@ -155,7 +154,7 @@ async fn a_leader_that_dies_is_left_at_once_and_used_again_when_another_tells_so
     let address = n1.address();
     let view =
         until(&link, |view| view.target.as_ref().is_some_and(|target| target.address == address)).await;
-    assert!(!view.target.unwrap().leads, "it forwards until somebody leads");
+    assert!(!view.target.unwrap().leads, "the follower is used until a new leader is known");
     n1.leadership.says(n1.server.address, 4);
     until(&link, leads(&n1)).await;
 }
@@ -170,7 +169,7 @@ async fn a_connection_that_was_reported_broken_is_made_anew() {
     let second =
         until(&link, |view| view.target.as_ref().is_some_and(|target| !target.is_same(&first))).await;
     link.broken(&first);
-    assert!(link.target().await.is_same(second.target.as_ref().unwrap()), "an old report breaks nothing new");
+    assert!(link.target().await.is_same(second.target.as_ref().unwrap()), "a stale report must not close the new connection");
 }
 
 #[tokio::test]
@@ -182,7 +181,7 @@ async fn who_waits_on_a_black_hole_is_told_and_another_is_used() {
     let target = until(&link, leads(&n1)).await.target.unwrap();
     let _thaw = n1.server.freeze();
     let waited = tokio::time::timeout(Duration::from_secs(60), target.hear(std::future::pending::<()>()));
-    let lost = waited.await.expect("the silence is noticed").expect_err("nothing came");
+    let lost = waited.await.expect("the unresponsive server is detected").expect_err("the wait fails");
     assert!(crate::wire::is_connection_lost(&lost), "{lost}");
     assert_eq!(link.target().await.address, n2.address());
 }
@@ -195,7 +194,7 @@ async fn a_jobtracker_that_answers_is_not_left_however_long_one_waits() {
     let target = until(&link, leads(&n1)).await.target.unwrap();
     let mut asked = n1.leadership.1.subscribe();
     let twice = target.hear(asked.wait_for(|subscriptions| *subscriptions == 3));
-    drop(twice.await.expect("the connection stays").expect("the node lives"));
+    drop(twice.await.expect("the connection stays open").expect("the node is running"));
     assert!(link.target().await.is_same(&target));
 }
 
