@@ -1,5 +1,5 @@
-//! The TaskTracker's loop: select, then a synchronous step of the session, then its acts. The loop owns everything;
-//! the tasks around it carry messages and decide nothing.
+//! The TaskTracker's event loop. Each iteration waits for an event, steps the session state machine, and
+//! performs the resulting effects. The loop owns all state; the surrounding tasks only carry messages.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -24,22 +24,23 @@ use crate::planted::{self, Bug};
 use crate::process::{MachineInfo, Probe};
 use crate::wire::{pb, timestamp};
 
-/// Messages of the cluster that wait for the loop.
+/// The capacity of the queue of messages from the cluster.
 const HEARD_MAX: usize = 256;
-/// Ends of executions that are handled in one turn, so that their results share a message.
+/// The number of finished executions that are collected at once, so that their results share a message.
 const ENDED_MAX: usize = 256;
-/// How long to wait for a direct way to the leader before a session is relayed: after a failover the next leader is
-/// usually there sooner, and moving a session costs two entries in the log.
+/// How long to wait for a direct connection to the leader before opening a session through a follower. After
+/// a failover the new leader is usually known sooner, and moving a session costs two log entries.
 const RELAY_AFTER: Duration = Duration::from_millis(100);
-/// What a sample is of.
+/// The period of one monitoring sample.
 const MINUTE: Millis = Millis::from_secs(60);
 const HALF_A_MINUTE: Millis = Millis::from_secs(30);
-/// So much later than the clock's at most are a TaskTracker's minutes over: thousands of them must not tell at once.
+/// The maximum random offset of a TaskTracker's sampling time, so that thousands of them do not report at
+/// once.
 const MINUTES_SPREAD: Millis = Millis::from_secs(10);
-/// How long the last message may take to leave.
+/// How long to wait at shutdown for the last message to be sent.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(1);
 
-/// What the loop is made of.
+/// The dependencies of the event loop.
 pub(super) struct Parts {
     pub(super) me: Me,
     pub(super) link: Link,
@@ -51,12 +52,12 @@ pub(super) struct Parts {
     pub(super) drain_timeout: Duration,
     pub(super) seed: u64,
     pub(super) orders: mpsc::Receiver<Order>,
-    /// Absent where no threshold is set.
+    /// `None` if no resource threshold is set.
     pub(super) gate: Option<(Gate, MachineLook)>,
     pub(super) clock: Arc<dyn Clock>,
 }
 
-/// Tells how the machine fares now.
+/// Samples the host's current resource usage.
 pub(super) type MachineLook = Box<dyn FnMut() -> MachineInfo + Send>;
 
 struct Tracker {
@@ -81,15 +82,15 @@ struct Tracker {
     over: bool,
 }
 
-/// Tells at the end of each minute how the process stands.
+/// Samples the process's resource usage at the end of each minute.
 struct Minutes {
     clock: Arc<dyn Clock>,
     probe: Probe,
-    /// How much later than the clock's its minutes are over.
+    /// This TaskTracker's offset from the wall-clock minute.
     late: Millis,
-    /// When the minute is over.
+    /// When the next sample is due.
     over_at: Instant,
-    /// Processor time at the end of the last one.
+    /// The process's total CPU time at the previous sample.
     cpu: Duration,
 }
 
@@ -102,12 +103,13 @@ impl Minutes {
         Minutes { clock, probe, late, over_at, cpu }
     }
 
-    /// The minute that ended just now.
+    /// Returns the sample of the minute that has just ended.
     fn next(&mut self) -> MinuteStanding {
         let (wall, process) = (self.clock.wall(), self.probe.look());
         self.over_at = Instant::now() + until_next_minute(wall - self.late);
         let used = process.cpu.saturating_sub(std::mem::replace(&mut self.cpu, process.cpu));
-        // Timers and the wall clock may differ by a little: half a minute ago it was surely not over.
+        // Timers and the wall clock can differ slightly, but half a minute ago is certainly within the
+        // sampled minute.
         let within = wall - self.late - HALF_A_MINUTE;
         let began = Timestamp::from_millis(within.as_millis() - within.as_millis() % MINUTE.get());
         MinuteStanding {
@@ -126,7 +128,7 @@ fn until_next_minute(wall: Timestamp) -> Duration {
     Duration::from_millis(MINUTE.get() - wall.as_millis() % MINUTE.get())
 }
 
-/// Runs until `shutdown` and then until everything is drained.
+/// Runs until `shutdown` completes and the TaskTracker has drained.
 pub(super) async fn run(parts: Parts, shutdown: impl Future<Output = ()>) -> Result<(), TaskTrackerError> {
     let mut view = parts.link.watch();
     let mut ends = parts.ends;
@@ -188,8 +190,8 @@ pub(super) async fn run(parts: Parts, shutdown: impl Future<Output = ()>) -> Res
     Ok(())
 }
 
-/// Waits for an end, and lets those who are about to end do so: their results then share a message. What was received
-/// stays in `ended` if this is not waited for any longer.
+/// Waits for a finished execution, then yields once to collect others, so that their results share a message.
+/// Cancel-safe: received items stay in `ended`.
 async fn gather(ends: &mut mpsc::Receiver<Ended>, ended: &mut Vec<Ended>) {
     ends.recv_many(ended, ENDED_MAX).await;
     tokio::task::yield_now().await;
@@ -205,10 +207,11 @@ impl Tracker {
         self.session.on(event, self.now(), acts);
     }
 
-    /// When the loop has something to do though nothing happens.
+    /// Returns when the loop must wake up if no event arrives.
     fn wake_at(&self) -> Instant {
         let far = Instant::now() + Duration::from_secs(3600);
-        // A millisecond is rounded up: waking before the time would find nothing due and wake again.
+        // The session's times are whole milliseconds. Waking before such a time would find nothing due and
+        // wake again.
         let session =
             self.session.wake_at().and_then(|at| self.began.checked_add(Duration::from_millis(at.get())));
         let open = self.next_stream().map(|(at, _)| at);
@@ -224,11 +227,11 @@ impl Tracker {
         }
     }
 
-    /// Does what the last event asked for, and what is due.
+    /// Performs the effects of the latest events, and any work that is due.
     fn turn(&mut self, mut acts: Vec<Act>) -> Result<(), TaskTrackerError> {
         self.open_if_due(&mut acts);
         self.session.flush(self.now(), &mut acts);
-        // Sending may lose the stream, which is an event of its own.
+        // A send can lose the stream, which produces further effects.
         while !acts.is_empty() {
             for act in self.keep_first(std::mem::take(&mut acts)) {
                 self.perform(act, &mut acts)?;
@@ -238,7 +241,8 @@ impl Tracker {
         Ok(())
     }
 
-    /// All results of one turn are written at once, before anything is sent.
+    /// Writes all results among `effects` to the FailStore in one batch, before anything is sent. Returns the
+    /// other effects.
     fn keep_first(&mut self, acts: Vec<Act>) -> Vec<Act> {
         let mut records: Vec<(u64, Bytes)> = Vec::new();
         let mut lines: Vec<(u64, Bytes)> = Vec::new();
@@ -254,11 +258,12 @@ impl Tracker {
             failpoint!("tracker::before_keep");
             self.syncs.kept(records.iter().map(|(number, _)| *number), Instant::now());
             if let Err(error) = self.store.put(records) {
-                tracing::error!(%error, "a result is not in the failstore: it is lost if this process ends now");
+                tracing::error!(%error, "failed to save a result in the FailStore; it is lost if this process exits now");
             }
-            // After the results, so that where there is room for one of both it is not theirs.
+            // Log lines are written second, so that results take precedence when space is short.
             if let Err(error) = self.store.put(lines) {
-                tracing::warn!(%error, "lines of user code are not in the failstore: they are lost if this process ends now");
+                tracing::warn!(%error, "failed to save job log lines in the FailStore; they are lost if this process \
+                 exits now");
             }
             failpoint!("tracker::after_keep");
         }
@@ -280,7 +285,7 @@ impl Tracker {
             Act::Forget(executions) => {
                 failpoint!("tracker::before_forget");
                 if let Err(error) = self.store.forget(executions.into_iter().flat_map(kept::numbers)) {
-                    tracing::warn!(%error, "the failstore cannot forget: results will be sent again");
+                    tracing::warn!(%error, "failed to remove results from the FailStore; they will be sent again");
                 }
                 failpoint!("tracker::after_forget");
             }
@@ -297,7 +302,8 @@ impl Tracker {
         Ok(())
     }
 
-    /// When and where the next stream is to be opened; `None` while one is open or nobody can be reached.
+    /// Returns when and where to open the next stream. `None` while a stream is open or no JobTracker is
+    /// reachable.
     fn next_stream(&self) -> Option<(Instant, Target)> {
         if self.over || self.stream.is_some() {
             return None;
@@ -316,10 +322,10 @@ impl Tracker {
         self.on(Event::Opened, acts);
     }
 
-    /// The stream is of no use any more; the next one is opened soon.
+    /// Drops the current stream and schedules the next one after a backoff delay.
     fn lost(&mut self, why: &str, acts: &mut Vec<Act>) {
         if let Some(stream) = self.stream.take() {
-            tracing::info!(target = ?stream.target, why, "the session's stream ended");
+            tracing::info!(target = ?stream.target, why, "session stream ended");
             self.open_at = Instant::now() + self.backoff.next_delay();
             if stream.target.leads {
                 self.relay_at = Instant::now() + RELAY_AFTER;
@@ -360,12 +366,13 @@ impl Tracker {
                     acts.push(Act::GiveUp { reason: Some(reason), message: lost.why });
                 }
             }
-            // Of a stream that was given up before.
+            // The event belongs to an earlier stream.
             StreamEvent::Heard(..) | StreamEvent::Lost(..) => {}
         }
     }
 
-    /// A new leader is gone to at once, whatever the back-off says.
+    /// Handles a change of the leader or connection. A new leader is contacted immediately, bypassing the
+    /// backoff.
     fn leadership(&mut self, view: &mut watch::Receiver<View>, acts: &mut Vec<Act>) {
         let View { target, leader } = view.borrow_and_update().clone();
         match (&self.leader, &leader) {
@@ -379,7 +386,7 @@ impl Tracker {
         let Some(target) = target else { return };
         let elsewhere = self.stream.as_ref().is_some_and(|stream| !stream.target.is_same(&target));
         if target.leads && elsewhere {
-            self.lost("another jobtracker leads", acts);
+            self.lost("the leader changed", acts);
         }
         if new_leader {
             self.open_at = Instant::now();
@@ -415,7 +422,7 @@ impl Tracker {
         if let Some(file) = self.store.unsynced() {
             tokio::task::spawn_blocking(move || {
                 if let Err(error) = file.sync_data() {
-                    tracing::error!(%error, "the failstore cannot be synced: results may be lost with the host");
+                    tracing::error!(%error, "failed to sync the FailStore; results may be lost if the host crashes");
                 }
             });
         }
@@ -424,13 +431,13 @@ impl Tracker {
     fn order(&mut self, order: Order, acts: &mut Vec<Act>) {
         match order {
             Order::Slots(slots) => {
-                tracing::info!(slots, "another number of slots");
+                tracing::info!(slots, "concurrency changed");
                 self.on(Event::Slots(slots), acts);
             }
             Order::Terminate { which, reason, answer } => {
                 let meant = self.session.terminate(&which, &reason, self.now(), acts);
-                tracing::info!(which, reason, meant, "asked to terminate");
-                // Whoever asked may have gone; it is done all the same.
+                tracing::info!(which, reason, meant, "termination requested");
+                // The requester may have stopped waiting. The termination takes effect regardless.
                 let _ = answer.send(meant);
             }
             Order::Look(answer) => drop(answer.send(self.session.state(self.now()))),
@@ -441,11 +448,11 @@ impl Tracker {
         let Some((gate, machine)) = gate else { return };
         match gate.look(&machine()) {
             Some(Change::Close(why)) => {
-                tracing::warn!(why, "paused: nothing new is taken while the machine is this busy");
+                tracing::warn!(why, "paused: host resource usage is above the threshold; not accepting new jobs");
                 self.on(Event::Pause(Some(why)), acts);
             }
             Some(Change::Open) => {
-                tracing::info!("resumed: the machine has room again");
+                tracing::info!("resumed: host resource usage is back below the threshold");
                 self.on(Event::Pause(None), acts);
             }
             None => {}
@@ -457,7 +464,7 @@ impl Tracker {
             let _ = tokio::time::timeout(CLOSE_PATIENCE, stream.close()).await;
         }
         if let Err(error) = self.store.sync() {
-            tracing::error!(%error, "the failstore cannot be synced: results may be lost with the host");
+            tracing::error!(%error, "failed to sync the FailStore; results may be lost if the host crashes");
         }
     }
 }

@@ -1,13 +1,16 @@
-//! Heartbeats and the StopWorkingMonitor: pure, times come in as milliseconds of a monotonic clock.
+//! Tracks heartbeats and decides when a partitioned TaskTracker must stop working, like LTS's
+//! StopWorkingMonitor. It does no I/O; times are milliseconds of a monotonic clock.
 //!
-//! Silence counts from the *sending* of the last answered heartbeat, so that a cut in one direction is silence too.
+//! The timeout counts from when the last acknowledged heartbeat was *sent*, so a one-way partition also
+//! triggers it.
 
 use std::collections::VecDeque;
 
 use crate::domain::Millis;
 use crate::planted::{self, Bug};
 
-/// Heartbeats that may be without an answer at a time; older ones are forgotten, which only makes silence longer.
+/// The maximum number of tracked unacknowledged heartbeats. Dropping older ones is safe, because it can only
+/// make the timeout expire earlier.
 const UNANSWERED_MAX: usize = 64;
 
 #[derive(Debug)]
@@ -16,9 +19,9 @@ pub(super) struct Heartbeats {
     pub(super) stop_working_after: Millis,
     sequence: u64,
     next_at: Millis,
-    /// Sequence and time of sending, of this stream.
+    /// The sequence number and send time of each unacknowledged heartbeat on this stream.
     unanswered: VecDeque<(u64, Millis)>,
-    /// When the last answered heartbeat was sent; `None` before the first answer of all.
+    /// When the last acknowledged heartbeat was sent. `None` before the first acknowledgement.
     heard: Option<Millis>,
 }
 
@@ -35,24 +38,25 @@ impl Heartbeats {
         }
     }
 
-    /// A new stream counts from 1 again; its first heartbeat is due at once.
+    /// Resets for a new stream: sequence numbers restart at 1, and the first heartbeat is due immediately.
     pub(super) fn restart(&mut self) {
         self.sequence = 0;
         self.next_at = Millis::ZERO;
         self.unanswered.clear();
     }
 
-    /// The very first session is committed after its hello was sent: that counts as an answer.
+    /// Counts the first welcome as an acknowledgement, because the session was committed after its hello was
+    /// sent.
     pub(super) fn first_session(&mut self, hello_sent_at: Millis) {
         self.heard.get_or_insert(hello_sent_at);
     }
 
-    /// When the next one is due.
+    /// Returns when the next heartbeat is due.
     pub(super) fn due_at(&self) -> Millis {
         self.next_at
     }
 
-    /// The number of a heartbeat that is sent now.
+    /// Records a heartbeat as sent now, and returns its sequence number.
     pub(super) fn send(&mut self, now: Millis) -> u64 {
         self.sequence += 1;
         self.next_at = plus(now, self.interval);
@@ -63,7 +67,7 @@ impl Heartbeats {
         self.sequence
     }
 
-    /// All heartbeats up to `sequence` are answered.
+    /// Acknowledges all heartbeats up to and including `sequence`.
     pub(super) fn answered(&mut self, sequence: u64) {
         while let Some((_, sent_at)) = self.unanswered.front().copied().filter(|(sent, _)| *sent <= sequence)
         {
@@ -72,7 +76,7 @@ impl Heartbeats {
         }
     }
 
-    /// When to stop working, unless something is answered before.
+    /// Returns when to stop working, unless another acknowledgement arrives first.
     pub(super) fn stop_working_at(&self) -> Option<Millis> {
         let heard = self.heard.filter(|_| !planted::is(Bug::StopWorkingNever));
         heard.map(|heard| plus(heard, self.stop_working_after))
@@ -98,7 +102,7 @@ mod tests {
         let first = beats.send(ms(100));
         beats.send(ms(1100));
         beats.answered(first);
-        assert_eq!(beats.stop_working_at(), Some(ms(7100)), "the second one is not answered");
+        assert_eq!(beats.stop_working_at(), Some(ms(7100)), "the second heartbeat is not acknowledged");
         beats.answered(99);
         assert_eq!(beats.stop_working_at(), Some(ms(8100)));
         assert_eq!(beats.due_at(), ms(2100));

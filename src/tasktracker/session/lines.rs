@@ -1,12 +1,13 @@
-//! Biz log lines on their way: kept until the cluster has them, sent again on a new stream, bounded.
+//! A bounded buffer of job log lines. Lines stay until the cluster acknowledges them, and are resent on a new
+//! stream.
 
 use std::collections::BTreeMap;
 
 use crate::wire::pb;
 
-/// All lines that wait together; beyond it new ones are dropped, since logs must not hold up results.
+/// The maximum total size of buffered lines. Further lines are dropped, because logs must not delay results.
 const WAITING_BYTES_MAX: usize = 4 << 20;
-/// What one message carries at most.
+/// The size limit of one message.
 const MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Debug, Default)]
@@ -32,13 +33,13 @@ impl Lines {
         self.waiting.entry(execution).or_default().lines.extend(lines);
     }
 
-    /// What was said in `execution` and is not acknowledged.
+    /// Returns the unacknowledged log lines of `execution`.
     pub(super) fn unacknowledged(&self, execution: u64) -> Option<pb::ExecutionLines> {
         let lines = self.waiting.get(&execution)?.lines.clone();
         Some(pb::ExecutionLines { execution, lines })
     }
 
-    /// A new stream: everything is sent again.
+    /// Marks all lines as unsent, for a new stream.
     pub(super) fn restart(&mut self) {
         self.waiting.values_mut().for_each(|waiting| waiting.sent = 0);
     }
@@ -53,7 +54,7 @@ impl Lines {
         }
     }
 
-    /// The next message of lines that were not sent on this stream; `None` when there is nothing.
+    /// Returns the next message of lines that have not been sent on this stream, if there are any.
     pub(super) fn next_message(&mut self) -> Option<pb::BizLogs> {
         let mut room = MESSAGE_BYTES_MAX;
         let mut executions = Vec::new();

@@ -1,10 +1,13 @@
-//! The session with the cluster as a state machine: an event and the time come in, acts go out. No sockets, no tasks,
-//! no clock, no files, so that every order of events can be tested.
+//! The TaskTracker's session with the cluster, as a pure state machine: it takes events and the time, and
+//! returns effects. It has no sockets, tasks, clock or files, so any order of events can be tested.
 //!
-//! It keeps these rules. A push counts only from the highest term seen. An execution that it runs, or owes, or has
-//! finished lately is not begun a second time. A result is kept before its slot is freed, and until it is acknowledged.
-//! A new stream changes nothing that runs: the hello tells it. An execution that was interrupted for the TaskTracker's
-//! own reasons is given back, not failed.
+//! It maintains these invariants:
+//! - A push is accepted only from the highest term seen.
+//! - An execution that is running, unacknowledged or recently finished is not started again.
+//! - A result is saved before its slot is freed, and kept until it is acknowledged.
+//! - A new stream does not affect running executions; its hello lists them.
+//! - An execution that the TaskTracker interrupted for its own reasons is returned to the cluster instead of
+//!   failing.
 
 mod heartbeat;
 mod lines;
@@ -33,17 +36,17 @@ use samples::Samples;
 pub(super) use samples::Standing as MinuteStanding;
 pub(super) use words::{Act, Event, Me};
 
-/// Until the cluster says otherwise.
+/// Defaults that apply until the cluster's welcome overrides them.
 const HEARTBEAT_DEFAULT: Millis = Millis::from_secs(1);
 const STOP_WORKING_DEFAULT: Millis = Millis::from_secs(7);
 const GRACE_DEFAULT: Millis = Millis::from_secs(10);
-/// How long a hello may wait for its welcome; a new leader answers after its recovery.
+/// How long to wait for the welcome after a hello. A new leader responds only after its recovery.
 const WELCOME_PATIENCE: Millis = Millis::from_secs(5);
-/// Lines are gathered this long before they are sent.
+/// Log lines are batched for this long before they are sent.
 const LINES_PAUSE: Millis = Millis::new(100);
-/// Finished and acknowledged executions that are remembered against a push that comes twice.
+/// The number of acknowledged executions that are remembered to detect duplicate pushes.
 const FINISHED_MAX: usize = 4096;
-/// Results that may wait for an acknowledgement before no more work is taken.
+/// No new work is accepted while this many results are unacknowledged.
 const OWED_MAX: usize = 10_000;
 
 #[derive(Debug, PartialEq)]
@@ -57,7 +60,7 @@ enum Phase {
 struct Running {
     push: Arc<pb::JobPush>,
     since: Millis,
-    /// When its run timeout ends, or when it is killed after it was told to stop.
+    /// When the run timeout expires or, once the execution was asked to stop, when it is killed.
     timer: Option<Millis>,
     stopping: Option<StopCause>,
 }
@@ -73,20 +76,21 @@ pub(super) struct Session {
     me: Me,
     phase: Phase,
     session_id: String,
-    /// How many streams were opened.
+    /// The number of streams opened so far.
     streams: u64,
     /// The highest term seen.
     term: u64,
     running: BTreeMap<u64, Running>,
-    /// When an execution has to be stopped or killed.
+    /// The times at which executions must be stopped or killed.
     timers: BTreeSet<(Millis, u64)>,
     /// Results that are not acknowledged.
     owed: BTreeMap<u64, Box<pb::ExecutionResult>>,
-    /// Those of them that were not sent on this stream.
+    /// The unacknowledged results that have not been sent on this stream.
     unsent: BTreeSet<u64>,
     finished: BTreeSet<u64>,
     highest_finished: u64,
-    /// Begun, interrupted for the TaskTracker's own reasons and given back: pushed again, they are given back again.
+    /// Executions that the TaskTracker interrupted for its own reasons and returned. If one is pushed again,
+    /// it is returned again.
     interrupted: BTreeSet<u64>,
     returned: BTreeMap<pb::ReturnReason, Vec<u64>>,
     heartbeats: Heartbeats,
@@ -95,26 +99,27 @@ pub(super) struct Session {
     lines_due: Option<Millis>,
     samples: Samples,
     progress: BTreeMap<u64, pb::ExecutionProgress>,
-    /// Executions of which it was not sent on this stream.
+    /// Executions whose latest progress has not been sent on this stream.
     progress_unsent: BTreeSet<u64>,
-    /// No heartbeat was answered for too long: nothing may run.
+    /// No heartbeat was acknowledged for too long, so nothing may run.
     cut_off: bool,
-    /// The cluster should hear how many slots are free.
+    /// The number of free slots must be sent to the cluster.
     announce: bool,
-    /// The last that it heard was that none is, so it sends nothing until it hears otherwise.
+    /// The last report had no free slots, so the cluster pushes nothing until the next report.
     said_full: bool,
     draining: Option<Draining>,
-    /// How many executions an operator wants at a time, in place of the own capacity.
+    /// The concurrency that an operator set. It overrides the TaskTracker's own value.
     slots: Option<u32>,
-    /// Whether an operator drained it.
+    /// Whether an operator has drained this TaskTracker.
     drained: bool,
-    /// Why the machine is too busy for more.
+    /// The reason why the host is too busy for new work, if it is.
     paused: Option<String>,
     over: bool,
 }
 
 impl Session {
-    /// `left` are the results that an earlier process left behind, with what was said before them.
+    /// Creates a session. `recovered` holds the results and log lines that an earlier process left in the
+    /// FailStore.
     pub(super) fn new(me: Me, left: Left) -> Session {
         let Left { owed, lines: said } = left;
         let mut lines = Lines::default();
@@ -176,7 +181,8 @@ impl Session {
         }
     }
 
-    /// What is due now: stops, kills, heartbeats, and what was gathered since. Call it after each batch of events.
+    /// Emits everything that is due: stops, kills, heartbeats and buffered reports. Call it after each batch
+    /// of events.
     pub(super) fn flush(&mut self, now: Millis, acts: &mut Vec<Act>) {
         self.stop_what_is_late(now, acts);
         self.stop_working_if_cut_off(now, acts);
@@ -184,14 +190,14 @@ impl Session {
         match self.phase {
             Phase::Attached => self.report(now, acts),
             Phase::Greeting { since } if now >= plus(since, WELCOME_PATIENCE) => {
-                self.reopen("no welcome in time".into(), None, acts);
+                self.reopen("timed out waiting for the welcome".into(), None, acts);
             }
             Phase::Greeting { .. } | Phase::Detached => {}
         }
         self.leave_when_done(now, acts);
     }
 
-    /// When [`Session::flush`] has something to do though nothing happens.
+    /// Returns when [`Session::flush`] must be called if no event arrives.
     pub(super) fn wake_at(&self) -> Option<Millis> {
         let timer = self.timers.first().map(|(at, _)| *at);
         let working = self.running.values().any(|running| running.stopping.is_none());
@@ -217,7 +223,7 @@ impl Session {
         self.phase == Phase::Attached
     }
 
-    /// How many executions could begin now.
+    /// Returns how many more executions could start now.
     fn free_slots(&self) -> u32 {
         let takes_nothing = self.cut_off || self.draining.is_some() || self.paused.is_some();
         if takes_nothing || self.owed.len() >= OWED_MAX {
@@ -275,7 +281,8 @@ impl Session {
         }
     }
 
-    /// Whoever was cut off takes work again once it is heard.
+    /// Handles a heartbeat acknowledgement. A TaskTracker that was cut off accepts work again if the
+    /// heartbeat is recent enough.
     fn heartbeat_answered(&mut self, sequence: u64, now: Millis) {
         self.heartbeats.answered(sequence);
         if self.cut_off && self.heartbeats.stop_working_at().is_some_and(|at| at > now) {
@@ -287,15 +294,15 @@ impl Session {
     fn welcome(&mut self, welcome: pb::Welcome, acts: &mut Vec<Act>) {
         let Phase::Greeting { since } = self.phase else { return };
         if welcome.term < self.term {
-            // A deposed leader that does not know it yet.
-            return self.reopen(format!("term {} is over", welcome.term), None, acts);
+            // The welcome comes from a deposed leader that has not noticed yet.
+            return self.reopen(format!("term {} is stale", welcome.term), None, acts);
         }
         self.term = welcome.term;
         if self.session_id.is_empty() {
             self.heartbeats.first_session(since);
         }
         self.session_id = welcome.session_id;
-        // What operators said holds if it is said again.
+        // Operator overrides are reset. The cluster resends those that still apply.
         (self.slots, self.drained) = (None, false);
         self.phase = Phase::Attached;
         self.announce = true;
@@ -314,7 +321,7 @@ impl Session {
             }
         }
         if let Some(draining) = &mut self.draining {
-            // The hello said it already.
+            // The hello has already reported the drain.
             draining.told = true;
         }
     }
@@ -347,7 +354,7 @@ impl Session {
         if self.owed.contains_key(&execution) {
             self.unsent.insert(execution);
         } else if self.running.contains_key(&execution) || self.finished.contains(&execution) {
-            // It came twice; once is enough.
+            // Ignore the duplicate push.
         } else if self.interrupted.contains(&execution) {
             self.returned.entry(pb::ReturnReason::Interrupted).or_default().push(execution);
         } else if let Some(reason) = self.cannot_take(&job) {
@@ -385,7 +392,7 @@ impl Session {
         self.announce = true;
         self.add_lines(execution, lines, now);
         self.lines_due = self.lines_due.map(|_| now);
-        // What failed before it noticed anything has failed by itself.
+        // An execution that failed before it noticed the stop request failed for its own reasons.
         let cause = running.stopping.filter(|_| ended.interrupted);
         let own_doing = matches!(cause, Some(StopCause::CutOff | StopCause::Draining));
         if own_doing && ended.outcome.action == Action::ExecuteException {
@@ -451,7 +458,7 @@ impl Session {
     }
 }
 
-/// An interrupted execution says first why it was interrupted.
+/// Prefixes the error of an interrupted execution with the cause of the interruption.
 fn with_cause(mut outcome: Outcome, cause: Option<&StopCause>) -> Outcome {
     if let Some(cause) = cause.filter(|_| outcome.action == Action::ExecuteException) {
         outcome.error = format!("{cause}: {}", outcome.error);
@@ -459,7 +466,7 @@ fn with_cause(mut outcome: Outcome, cause: Option<&StopCause>) -> Outcome {
     outcome
 }
 
-/// Whether an earlier process sent it is not known.
+/// Marks a recovered result as resent, because the earlier process may already have sent it.
 fn resent(result: pb::ExecutionResult) -> pb::ExecutionResult {
     pb::ExecutionResult { resent: true, ..result }
 }

@@ -1,4 +1,5 @@
-//! What its own process asks of a TaskTracker: another number of slots, a pause, an end, a look.
+//! Handles requests from the TaskTracker's own process: change the concurrency, pause, terminate executions,
+//! and read the state.
 
 use super::heartbeat::plus;
 use super::words::Act;
@@ -9,7 +10,7 @@ use crate::tasktracker::handle::{RunningJob, TaskTrackerState};
 use crate::wire::pb;
 
 impl Session {
-    /// Its own number of slots; the hello of the next stream says it too.
+    /// Sets the TaskTracker's own concurrency. The hello of the next stream also carries it.
     pub(super) fn wish_slots(&mut self, slots: u32, acts: &mut Vec<Act>) {
         self.me.capacity = slots;
         self.announce = true;
@@ -18,13 +19,13 @@ impl Session {
         }
     }
 
-    /// Takes nothing new for a reason, or again.
+    /// Stops accepting new work for `reason`, or resumes if it is `None`.
     pub(super) fn pause(&mut self, reason: Option<String>) {
         self.paused = reason;
         self.announce = true;
     }
 
-    /// Tells the executions of a job to stop, named by execution, run or job; tells how many there were.
+    /// Asks the executions that match an execution id, run id or job id to stop. Returns how many matched.
     pub(in crate::tasktracker) fn terminate(
         &mut self,
         which: &str,

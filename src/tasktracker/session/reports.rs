@@ -1,4 +1,4 @@
-//! What is said to the cluster when its time has come: heartbeats, lines, results, farewell.
+//! Sends the messages that are due: heartbeats, log lines, results and the final `Leave`.
 
 use super::heartbeat::plus;
 use super::words::Act;
@@ -9,12 +9,12 @@ use pb::session_request::Message as ToCluster;
 
 /// How long a draining TaskTracker waits for the last acknowledgements after its drain timeout.
 pub(super) const LEAVE_PATIENCE: Millis = Millis::from_secs(2);
-/// What one Completed carries at most.
+/// The limits of one `Completed` message.
 const COMPLETED_MAX: usize = 512;
 const COMPLETED_BYTES_MAX: usize = 1 << 20;
 
 impl Session {
-    /// Everything that the cluster should hear now, results before all else that can wait.
+    /// Sends every message that is due. Results go before all messages that can wait.
     pub(super) fn report(&mut self, now: Millis, acts: &mut Vec<Act>) {
         if let Some(draining) = self.draining.as_mut().filter(|draining| !draining.told) {
             draining.told = true;
@@ -70,13 +70,13 @@ impl Session {
             let mut bytes = 0;
             while results.len() < COMPLETED_MAX && bytes < COMPLETED_BYTES_MAX {
                 let Some(execution) = self.unsent.pop_first() else { break };
-                let owed = self.owed.get_mut(&execution).expect("what is not sent is owed");
+                let owed = self.owed.get_mut(&execution).expect("every unsent result is unacknowledged");
                 bytes += owed.result.len() + owed.error.len();
                 results.push(pb::ExecutionResult::clone(owed));
                 owed.resent = true;
             }
             acts.push(Act::Send(ToCluster::Completed(pb::Completed { results, free_slots })));
-            // The free slots rode along.
+            // The `Completed` message has already reported the free slots.
             self.announce = false;
             self.said_full &= free_slots == 0;
         }

@@ -1,25 +1,26 @@
-//! What the TaskTracker tells of its minutes: counted as executions end, kept until the cluster has it.
+//! The TaskTracker's per-minute monitoring samples. Executions are counted as they finish, and each sample is
+//! kept until the cluster acknowledges it.
 //!
-//! LTS's buffer: while nobody listens up to 500 samples wait, then the oldest goes.
+//! As in LTS, up to 500 samples are buffered, after which the oldest is dropped.
 
 use std::collections::VecDeque;
 
 use crate::domain::{Action, Millis};
 use crate::wire::{duration, pb};
 
-/// Samples that wait.
+/// The maximum number of buffered samples.
 const WAITING_MAX: usize = 500;
-/// What one message carries at most.
+/// The maximum number of samples in one message.
 const MESSAGE_MAX: usize = 100;
 
-/// How the process stands at the end of a minute.
+/// The process's resource usage at the end of a minute.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::tasktracker) struct Standing {
     /// The minute that ended.
     pub(in crate::tasktracker) minute: Option<prost_types::Timestamp>,
     pub(in crate::tasktracker) fail_store_bytes: u64,
     pub(in crate::tasktracker) memory_bytes: u64,
-    /// Processor time within the minute.
+    /// The CPU time used during the minute.
     pub(in crate::tasktracker) cpu: Millis,
     pub(in crate::tasktracker) threads: u64,
     pub(in crate::tasktracker) tasks: u64,
@@ -31,14 +32,14 @@ pub(super) struct Samples {
     counts: pb::Sample,
     running_time: Millis,
     waiting: VecDeque<pb::Sample>,
-    /// How many of those were sent on this stream.
+    /// How many of the buffered samples were sent on this stream.
     sent: usize,
-    /// Of the last one.
+    /// The number of the latest sample.
     number: u64,
 }
 
 impl Samples {
-    /// An execution ended after this time.
+    /// Counts a finished execution and its duration.
     pub(super) fn ended(&mut self, action: Action, took: Millis) {
         match action {
             Action::ExecuteSuccess => self.counts.exe_success += 1,
@@ -49,7 +50,7 @@ impl Samples {
         self.running_time = Millis::new(self.running_time.get().saturating_add(took.get()));
     }
 
-    /// A minute is over: what was counted in it waits to be sent.
+    /// Ends the current minute and queues its sample.
     pub(super) fn minute(&mut self, standing: Standing, running: u64, slots: u64) {
         self.number += 1;
         let counts = std::mem::take(&mut self.counts);
@@ -73,7 +74,7 @@ impl Samples {
         }
     }
 
-    /// A new stream: everything is sent again.
+    /// Marks all samples as unsent, for a new stream.
     pub(super) fn restart(&mut self) {
         self.sent = 0;
     }
@@ -85,7 +86,7 @@ impl Samples {
         }
     }
 
-    /// The next message of what was not sent on this stream; `None` when there is nothing.
+    /// Returns the next message of samples that have not been sent on this stream, if there are any.
     pub(super) fn next_message(&mut self) -> Option<pb::Samples> {
         let samples: Vec<pb::Sample> =
             self.waiting.iter().skip(self.sent).take(MESSAGE_MAX).cloned().collect();

@@ -1,4 +1,4 @@
-//! Why and when executions are told to stop, and killed if they do not.
+//! Stops executions after a timeout, a partition or a drain, and kills those that do not stop in time.
 
 use super::heartbeat::plus;
 use super::words::Act;
@@ -7,11 +7,12 @@ use crate::domain::{ExecutionId, Millis};
 use crate::tasktracker::StopCause;
 use crate::wire::pb;
 
-/// What is cut off has to be over before the cluster runs it elsewhere, so it gets little time.
+/// The grace period after a partition. It is short because the execution must end before the cluster runs the
+/// job elsewhere.
 const CUT_OFF_GRACE: Millis = Millis::from_secs(1);
 
 impl Session {
-    /// Tells an execution to stop and sets the time of its kill; a second order changes nothing.
+    /// Asks an execution to stop and schedules its kill. A second request has no effect.
     pub(super) fn stop(&mut self, execution: u64, cause: StopCause, kill_at: Millis, acts: &mut Vec<Act>) {
         let Some(running) = self.running.get_mut(&execution).filter(|running| running.stopping.is_none())
         else {
@@ -38,7 +39,7 @@ impl Session {
     pub(super) fn stop_what_is_late(&mut self, now: Millis, acts: &mut Vec<Act>) {
         while let Some((_, execution)) = self.timers.first().copied().filter(|(at, _)| *at <= now) {
             self.timers.pop_first();
-            let running = self.running.get_mut(&execution).expect("a timer ends with its execution");
+            let running = self.running.get_mut(&execution).expect("timers are removed with their execution");
             running.timer = None;
             if running.stopping.is_some() {
                 acts.push(Act::Kill(ExecutionId::from_u64(execution)));
@@ -63,21 +64,22 @@ impl Session {
         }
     }
 
-    /// An operator's drain: the cluster sends nothing new, so there is something to do only if it says leave.
+    /// Handles an operator's drain. The cluster stops dispatching by itself, so the TaskTracker acts only if
+    /// it must also exit.
     pub(super) fn drained(&mut self, told: &pb::Drain, now: Millis) {
         if std::mem::replace(&mut self.drained, told.draining) != told.draining {
             let pb::Drain { draining, leave, reason } = told;
-            tracing::info!(draining, leave, reason, "an operator drains this TaskTracker, or no longer does");
+            tracing::info!(draining, leave, reason, "operator changed this TaskTracker's drain state");
         }
         if told.draining && told.leave {
             self.drain(Millis::new(u64::MAX), now);
         }
     }
 
-    /// What runs beyond a smaller number runs to its end.
+    /// Applies an operator's concurrency. Running executions above a lower limit are allowed to finish.
     pub(super) fn resized(&mut self, slots: u32) {
         if slots > 0 && self.slots.unwrap_or(self.me.capacity) != slots {
-            tracing::info!(slots, "an operator's number of slots");
+            tracing::info!(slots, "operator changed the concurrency");
             self.slots = Some(slots);
             self.announce = true;
         }

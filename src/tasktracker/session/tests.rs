@@ -1,11 +1,11 @@
-//! Stories of a session: what happens, and what it does about it.
+//! Scenario tests of the session state machine: each feeds it events and checks the effects.
 
 use bytes::Bytes;
 
 use super::*;
 use crate::domain::{ExecutionId, Timestamp};
 
-/// A session with the short name of everything that it was told and did.
+/// A session under test, with a simulated clock. Its methods return the effects as short text.
 struct Story {
     session: Session,
     now: u64,
@@ -50,7 +50,7 @@ impl Story {
         self.on(Event::Heard(message))
     }
 
-    /// Time passes; what the session does at each of its own wake-ups is told with its time.
+    /// Advances the clock to `at`, and returns the effects of each wake-up with their times.
     fn until(&mut self, at: u64) -> String {
         let mut told = Vec::new();
         while let Some(wake) = self.session.wake_at().map(Millis::get).filter(|wake| *wake <= at) {
@@ -84,7 +84,7 @@ impl Story {
         self.heard(FromCluster::Push(pb::Push { jobs: vec![job] }))
     }
 
-    /// It noticed what it was told before it ended.
+    /// Finishes an execution that noticed any stop request before it ended.
     fn ends(&mut self, n: u64, action: Action) -> String {
         self.ends_so(n, action, true)
     }
@@ -178,10 +178,10 @@ fn a_result_is_kept_before_its_slot_is_freed_and_until_it_is_acknowledged() {
     assert_eq!(
         story.push(5, 1),
         "completed [5 SUCCESS] free 2",
-        "pushed again though it is owed: told again"
+        "pushing an unacknowledged execution resends its result"
     );
     assert_eq!(story.acked(5), "forget 5");
-    assert_eq!(story.push(5, 1), "", "a push that comes twice is taken once");
+    assert_eq!(story.push(5, 1), "", "a duplicate push is ignored");
     assert_eq!(story.acked(5), "");
 }
 
@@ -194,7 +194,7 @@ fn a_new_stream_changes_nothing_that_runs_and_what_is_owed_is_sent_again() {
     assert_eq!(story.ends(5, Action::ExecuteLater), "keep 5");
     let again = story.reattach(2);
     assert_eq!(again, "hello session \"1.0\" running [6] owed [5]; completed [5 LATER why] free 3");
-    assert_eq!(story.push(6, 2), "", "it runs already");
+    assert_eq!(story.push(6, 2), "", "the execution is already running");
     assert_eq!(
         story.reattach(2),
         "hello session \"1.0\" running [6] owed [5]; completed [5 LATER why] free 3"
@@ -210,7 +210,7 @@ fn progress_is_told_once_a_stream_and_ends_with_its_execution() {
     };
     story.push(5, 1);
     assert_eq!(story.on(progress(1)), "");
-    assert_eq!(story.until(100), "100: progress of 1", "6 does not run");
+    assert_eq!(story.until(100), "100: progress of 1", "execution 6 is not running");
     assert_eq!(story.until(300), "");
     assert_eq!(story.reattach(2), "hello session \"1.0\" running [5] owed []; progress of 1; pull 1");
     story.ends(5, Action::ExecuteSuccess);
@@ -229,11 +229,11 @@ fn what_an_earlier_process_owed_is_told_and_sent() {
 fn pushes_count_only_from_the_highest_term_seen() {
     let mut story = Story::attached(4);
     assert_eq!(story.reattach(3), "hello session \"1.0\" running [] owed []; pull 4");
-    assert_eq!(story.push(5, 2), "", "a deposed leader's");
+    assert_eq!(story.push(5, 2), "", "the push comes from a deposed leader");
     assert_eq!(story.push(6, 3), "begin 6");
     assert_eq!(
         story.reattach(2),
-        "hello session \"1.0\" running [6] owed []; reopen (term 2 is over) after None"
+        "hello session \"1.0\" running [6] owed []; reopen (term 2 is stale) after None"
     );
 }
 
@@ -286,7 +286,7 @@ fn terminate_stops_one_execution_once() {
     assert_eq!(
         story.ends(5, Action::ExecuteSuccess),
         "keep 5; completed [5 SUCCESS] free 2",
-        "it was done in time"
+        "the execution succeeded before the kill"
     );
     assert_eq!(story.heard(order()), "");
 }
@@ -300,13 +300,13 @@ fn without_answered_heartbeats_it_stops_working_and_gives_back_what_it_interrupt
     answer_heartbeats(&mut story);
     let cut_off = "(stopped: the tasktracker was cut off from the cluster)";
     let told = story.until(6999);
-    assert_eq!(told, "", "the heartbeat of time 0 was answered, so silence ends at 7000");
+    assert_eq!(told, "", "the heartbeat sent at 0 was acknowledged, so the timeout expires at 7000");
     assert_eq!(story.until(7000), format!("7000: stop 5 {cut_off}; 7000: stop 6 {cut_off}"));
     assert_eq!(story.ends(5, Action::ExecuteSuccess), "keep 5; completed [5 SUCCESS] free 0");
     assert_eq!(story.until(8000), "8000: kill 6");
     assert_eq!(story.ends(6, Action::ExecuteException), "returned [6] INTERRUPTED; pull 0");
     answer_heartbeats(&mut story);
-    assert_eq!(story.push(7, 1), "begin 7", "it is heard again");
+    assert_eq!(story.push(7, 1), "begin 7", "heartbeats are acknowledged again");
 }
 
 #[test]
@@ -317,9 +317,9 @@ fn an_execution_that_was_interrupted_without_a_stream_is_given_back_when_it_is_p
     story.until(20_000);
     assert_eq!(story.ends(5, Action::ExecuteException), "");
     assert_eq!(story.reattach(2), "hello session \"1.0\" running [] owed []; pull 0");
-    assert_eq!(story.push(6, 2), "returned [6] NO_SLOT", "not before it is heard again");
+    assert_eq!(story.push(6, 2), "returned [6] NO_SLOT", "no work is accepted before a heartbeat is acknowledged");
     assert_eq!(story.heard(FromCluster::HeartbeatAck(pb::HeartbeatAck { sequence: u64::MAX })), "pull 1");
-    assert_eq!(story.push(5, 2), "returned [5] INTERRUPTED", "its fence is used up");
+    assert_eq!(story.push(5, 2), "returned [5] INTERRUPTED", "its fencing token was already used");
     assert_eq!(story.push(7, 2), "begin 7");
 }
 
@@ -351,7 +351,7 @@ fn its_own_number_of_slots_is_in_the_next_hello_and_an_operators_goes_before_it(
     assert_eq!(story.heard(FromCluster::Resize(pb::Resize { slots: 3 })), "pull 3");
     assert_eq!(story.on(Event::Slots(9)), "resize 9; pull 3");
     story.on(Event::Lost);
-    assert_eq!(story.on(Event::Slots(4)), "", "the hello will say it");
+    assert_eq!(story.on(Event::Slots(4)), "", "the next hello carries the concurrency");
     assert_eq!(story.session.me.capacity, 4);
 }
 
@@ -371,7 +371,7 @@ fn an_operators_drain_ends_the_process_only_if_it_says_so() {
     story.push(1, 1);
     let drain = |leave| FromCluster::Drain(pb::Drain { draining: true, leave, reason: "disk".into() });
     assert_eq!(story.heard(drain(false)), "");
-    assert_eq!(story.push(2, 1), "begin 2", "it was dispatched before the drain");
+    assert_eq!(story.push(2, 1), "begin 2", "the job was dispatched before the drain");
     assert_eq!(story.heard(drain(true)), "leave");
 }
 
@@ -436,7 +436,7 @@ fn a_refusal_says_whether_to_come_again() {
     assert_eq!(refuse(Reason::IdentityInUse, None).0, "give up (no)");
     let unknown = refuse(Reason::SessionUnknown, None);
     assert_eq!(unknown.0, "reopen (no) after None");
-    assert_eq!(unknown.1, "hello session \"\" running [] owed []", "it begins anew");
+    assert_eq!(unknown.1, "hello session \"\" running [] owed []", "a new session is requested");
 }
 
 #[test]
@@ -457,7 +457,7 @@ fn each_hello_has_the_number_of_its_stream() {
 fn a_hello_without_a_welcome_is_not_waited_for_for_ever() {
     let mut story = Story::new(1);
     story.on(Event::Opened);
-    assert_eq!(story.until(10_000), "5000: reopen (no welcome in time) after None");
+    assert_eq!(story.until(10_000), "5000: reopen (timed out waiting for the welcome) after None");
 }
 
 #[test]
@@ -486,7 +486,8 @@ fn lines_are_gathered_and_go_before_the_result() {
     );
 }
 
-/// Random orders of events: whatever comes, a slot is never used twice and nothing that was kept is forgotten unacked.
+/// Under random events, the concurrency is never exceeded and a saved result is never removed before it is
+/// acknowledged.
 #[test]
 fn in_any_order_of_events_slots_and_results_are_kept() {
     let (mut begun, mut returned, mut fenced, mut repeated) = (0, 0, 0, 0);
@@ -529,8 +530,8 @@ fn in_any_order_of_events_slots_and_results_are_kept() {
                     |act: &str, verb: &str| act.strip_prefix(verb).map(|n| n.parse::<u64>().unwrap());
                 if let Some(n) = number(act, "begin ") {
                     begun += 1;
-                    assert!(live.insert(n), "seed {seed}: {n} begins twice");
-                    assert!(!kept.contains(&n), "seed {seed}: {n} begins though its result is owed");
+                    assert!(live.insert(n), "seed {seed}: {n} started twice");
+                    assert!(!kept.contains(&n), "seed {seed}: {n} started although its result is unacknowledged");
                 } else if let Some(n) = number(act, "keep ") {
                     kept.insert(n);
                 }

@@ -1,4 +1,4 @@
-//! What a session is told, and what it tells to do.
+//! The inputs and outputs of the session state machine.
 
 use std::sync::Arc;
 
@@ -12,70 +12,71 @@ use crate::wire::{Reason, pb};
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
 
-/// Who the TaskTracker is.
+/// The description of this TaskTracker that is sent in the hello.
 #[derive(Clone, Debug)]
 pub(in crate::tasktracker) struct Me {
     pub(in crate::tasktracker) node_group: String,
     pub(in crate::tasktracker) identity: String,
     pub(in crate::tasktracker) start_number: u64,
     pub(in crate::tasktracker) capacity: u32,
-    /// Empty means all.
+    /// The job kinds that it runs. Empty means all.
     pub(in crate::tasktracker) kinds: Vec<String>,
     pub(in crate::tasktracker) host: String,
     pub(in crate::tasktracker) pid: u32,
 }
 
-/// What happened.
+/// An input of the session.
 #[derive(Debug)]
 pub(in crate::tasktracker) enum Event {
-    /// A stream is being opened: the hello goes first.
+    /// A stream is being opened. Its first message must be the hello.
     Opened,
-    /// The cluster said something on the stream.
+    /// A message arrived from the cluster.
     Heard(FromCluster),
     /// The stream ended.
     Lost,
-    /// An execution ended, with its last lines.
+    /// An execution finished, with its last log lines.
     Ended(Ended, Vec<pb::BizLogLine>),
-    /// User code wrote lines.
+    /// User code wrote log lines.
     Lines(ExecutionId, Vec<pb::BizLogLine>),
-    /// User code told how far it is.
+    /// User code reported its progress.
     Progress(Vec<pb::ExecutionProgress>),
-    /// A minute is over, and the process stands like this.
+    /// A minute has ended, with the process's resource usage.
     Minute(Standing),
-    /// Take nothing new, finish, leave; what still runs after `timeout` is interrupted.
+    /// Stop accepting work, finish the running executions and exit. Executions still running after `timeout`
+    /// are interrupted.
     Drain { timeout: Millis },
-    /// Its own process wants so many executions at a time.
+    /// The TaskTracker's own process changed the concurrency.
     Slots(u32),
-    /// The machine is too busy for more, for this reason; or no longer.
+    /// The host is too busy for new work, for this reason. `None` resumes.
     Pause(Option<String>),
 }
 
-/// What to do, in this order.
+/// An action that the event loop must perform. Effects are performed in order.
 #[derive(Debug, PartialEq)]
 pub(in crate::tasktracker) enum Act {
     Send(ToCluster),
-    /// Begin it with this payload, which is with nobody else.
+    /// Start an execution. The payload has been moved out of the push, so the runner is its only owner.
     Begin(Arc<pb::JobPush>, Bytes),
     Stop(ExecutionId, StopCause),
     Kill(ExecutionId),
-    /// Keep a result in the FailStore.
+    /// Save a result in the FailStore.
     Keep((u64, Bytes)),
-    /// Keep lines of an execution beside its result.
+    /// Save an execution's log lines beside its result.
     KeepLines((u64, Bytes)),
-    /// Executions whose results are acknowledged.
+    /// Remove the acknowledged results of these executions from the FailStore.
     Forget(Vec<u64>),
-    /// Bounds of what one execution may write.
+    /// Set the maximum number of log bytes per execution.
     LimitLines(u64),
-    /// Close the stream and open another, after a pause if one is given.
+    /// Close the stream and open another, after a delay if one is given.
     Reopen {
         why: String,
         after: Option<Millis>,
     },
-    /// The cluster does not want this TaskTracker.
+    /// The cluster rejected this TaskTracker permanently.
     GiveUp {
         reason: Option<Reason>,
         message: String,
     },
-    /// Everything is done: close the stream and end.
+    /// The drain is complete: close the stream and exit.
     Finished,
 }
