@@ -1,4 +1,4 @@
-//! `raftsman doctor`: what is wrong with a cluster, or with the data of a stopped JobTracker, and what to do about it.
+//! `raftsman doctor`: diagnoses a running cluster or the data of a stopped JobTracker, and suggests fixes.
 
 mod connections;
 
@@ -17,26 +17,26 @@ use crate::wire::pb::access_service_client::AccessServiceClient;
 use crate::wire::pb::alarm_service_client::AlarmServiceClient;
 use crate::wire::{pb, read_timestamp};
 
-/// A follower that lacks more entries would need long to take over.
+/// The maximum healthy replication lag in entries. A follower further behind would be slow to take over.
 const LAG_MAX: u64 = 10_000;
-/// As the rules for Prometheus have it.
+/// The same threshold as in the Prometheus alert rules.
 const CERTIFICATE_DAYS_MIN: f64 = 14.0;
 /// From a day after a token expires to a week before, like the default of the alarm `token_expiry`.
 const TOKEN_SECONDS_LEFT: RangeInclusive<i64> = -86_400..=7 * 86_400;
 const DISK_FREE_MIN: f64 = 0.15;
 const CLOCK_SKEW_MAX: f64 = 1.0;
-/// Broken promises that are listed; where there is one there are often thousands.
+/// The maximum number of invariant violations that are listed. One bug often causes thousands.
 const VIOLATIONS_MAX: usize = 20;
-const DAMAGED: &str = "check the disk, then start the node: it repairs itself, if need be from the leader. Without a majority \
-                       of other nodes, see `raftsman cluster recover`";
+const DAMAGED: &str = "check the disk, then start the node; it repairs itself, from the leader if necessary. If no majority \
+                       of other nodes is available, see `raftsman cluster recover`";
 
-/// Check a running cluster, or the data of a stopped JobTracker, and say what to do
+/// Diagnose a running cluster, or the data of a stopped JobTracker, and suggest fixes
 ///
-/// It looks for a leader, silent and late JobTrackers, full disks, wrong clocks, certificates near
-/// their end, expiring tokens, mixed releases, node groups without TaskTrackers, and raised alarms.
-/// It checks each direction between JobTrackers and shows the round trips. With --data-dir
-/// it reads all of a stopped node's data: its log must have no hole, its tables no contradiction.
-/// Exits 8 if anything is wrong.
+/// Checks for a missing leader, unreachable or lagging JobTrackers, low disk space, clock skew,
+/// expiring certificates and tokens, mixed releases, node groups without TaskTrackers, and raised
+/// alarms. It tests the connections between JobTrackers in each direction and shows their round-trip
+/// times. With --data-dir it instead reads all data of a stopped node, and verifies that the log has
+/// no gaps and that the tables are consistent. Exits 8 if any check fails.
 ///
 /// Examples:
 ///   raftsman doctor
@@ -44,24 +44,24 @@ const DAMAGED: &str = "check the disk, then start the node: it repairs itself, i
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Doctor {
-    /// The node.data_dir of a JobTracker that is stopped
+    /// Check this data directory (node.data_dir) of a stopped JobTracker
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
 }
 
-/// What was looked at.
+/// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Finding {
     check: &'static str,
-    /// A node, a node group, or nothing where it is about the cluster.
+    /// The node, node group or token that was checked. Empty for the whole cluster.
     of: String,
     found: String,
-    /// What to do, if it is wrong.
+    /// The suggested fix. `Some` if and only if the check failed.
     cure: Option<String>,
 }
 
 const COLUMNS: [Column; 5] =
-    [column("CHECK"), column("OF"), column("STATE"), column("FOUND"), column("CURE")];
+    [column("CHECK"), column("SUBJECT"), column("STATE"), column("FINDING"), column("FIX")];
 
 impl Finding {
     fn right(check: &'static str, of: &str, found: impl Into<String>) -> Finding {
@@ -72,7 +72,7 @@ impl Finding {
         Finding { cure: Some(cure.into()), ..Finding::right(check, of, found) }
     }
 
-    /// Right if `is_right`; else with what to do.
+    /// Returns a passed finding if `is_ok`, and otherwise a failed one with `fix`.
     fn of(is_right: bool, check: &'static str, of: &str, found: impl Into<String>, cure: &str) -> Finding {
         if is_right { Finding::right(check, of, found) } else { Finding::wrong(check, of, found, cure) }
     }
@@ -120,7 +120,7 @@ async fn running(global: &Global) -> Result<Vec<Finding>, Failure> {
                 "metrics",
                 &node.name,
                 error.message().trim().to_owned(),
-                format!("see whether clients reach {}", node.client_address),
+                format!("check that clients can reach {}", node.client_address),
             )],
         });
     }
@@ -143,10 +143,10 @@ async fn running(global: &Global) -> Result<Vec<Finding>, Failure> {
     let call = async |via, request| AlarmServiceClient::new(via).list_alarms(request).await;
     let alarms = client.read(request, call).await?.alarms;
     if alarms.is_empty() {
-        findings.push(Finding::right("alarms", "", "none is raised"));
+        findings.push(Finding::right("alarms", "", "no alarms are raised"));
     }
     findings.extend(alarms.iter().map(|alarm| {
-        let cure = format!("`raftsman help alarms` has {}", alarm.rule);
+        let cure = format!("see {} in `raftsman help alarms`", alarm.rule);
         Finding::wrong("alarms", &alarm.subject, format!("{}: {}", alarm.rule, alarm.text), cure)
     }));
     Ok(findings)
@@ -155,10 +155,10 @@ async fn running(global: &Global) -> Result<Vec<Finding>, Failure> {
 fn of_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
     let leader = status.nodes.iter().find(|node| node.node_id == status.leader_id);
     let mut findings = vec![match leader {
-        Some(leader) => Finding::right("leader", "", format!("{} leads term {}", leader.name, status.term)),
+        Some(leader) => Finding::right("leader", "", format!("{} is the leader in term {}", leader.name, status.term)),
         None => {
-            let cure = "bring back the nodes that do not answer; `raftsman help operations` has what to do if their disks are gone";
-            Finding::wrong("leader", "", "none is known", cure)
+            let cure = "restart the unreachable nodes; if their disks are lost, see `raftsman help operations`";
+            Finding::wrong("leader", "", "no leader is known", cure)
         }
     }];
     for node in &status.nodes {
@@ -167,8 +167,8 @@ fn of_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
                 node.lag <= LAG_MAX,
                 "node",
                 &node.name,
-                format!("it answers, {} entries behind", node.lag),
-                "see its processor, its disk and its network",
+                format!("up, {} entries behind", node.lag),
+                "check its CPU, disk and network",
             ),
             _ if node.repairing => Finding::wrong(
                 "node",
@@ -179,8 +179,8 @@ fn of_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
             _ => Finding::wrong(
                 "node",
                 &node.name,
-                if node.note.is_empty() { "it does not answer" } else { &node.note },
-                "start it, or replace it: `raftsman help operations`",
+                if node.note.is_empty() { "unreachable" } else { &node.note },
+                "start or replace the node; see `raftsman help operations`",
             ),
         });
     }
@@ -190,12 +190,12 @@ fn of_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
         "releases",
         "",
         builds.join("; "),
-        "complete the upgrade, or go back",
+        "complete the upgrade, or roll it back",
     ));
     findings
 }
 
-/// What a node's own numbers say.
+/// Checks a node's metrics for disk, clock and certificate problems.
 fn of_node(name: &str, metrics: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let (Some(free), Some(size)) =
@@ -204,18 +204,18 @@ fn of_node(name: &str, metrics: &str) -> Vec<Finding> {
         let part = free / size.max(1.0);
         let is_low = greatest(metrics, "raftsman_disk_low").is_some_and(|low| low > 0.0);
         let (found, cure) =
-            (format!("{:.0} % free", part * 100.0), "free space: below 10 % submits are refused");
+            (format!("{:.0} % free", part * 100.0), "free up disk space; submits are rejected below 10 % free");
         findings.push(Finding::of(part >= DISK_FREE_MIN && !is_low, "disk", name, found, cure));
     }
     if greatest(metrics, "raftsman_disk_damage_found").is_some_and(|found| found > 0.0) {
-        let found = "it found damaged files when it started, and is repaired; check its disk and its log";
+        let found = "the node found damaged files at startup and has been repaired; check its disk and its log";
         findings.push(Finding::right("data", name, found));
     }
     let skew = greatest(metrics, "raftsman_clock_skew_seconds").unwrap_or_default();
     let stands = greatest(metrics, "raftsman_time_stands_seconds").unwrap_or_default();
     let found = match stands > 0.0 {
-        true => format!("cluster time stands still for {stands:.0} s"),
-        false => format!("{skew:.3} s from the majority's at most"),
+        true => format!("cluster time is stalled for {stands:.0} s"),
+        false => format!("clock skew is at most {skew:.3} s"),
     };
     let is_right = skew <= CLOCK_SKEW_MAX && stands <= 0.0;
     findings.push(Finding::of(
@@ -223,7 +223,7 @@ fn of_node(name: &str, metrics: &str) -> Vec<Finding> {
         "clocks",
         name,
         found,
-        "see that every machine's clock is kept by NTP",
+        "synchronize the clock of every host with NTP",
     ));
     let days = greatest(metrics, "raftsman_certificate_days");
     if greatest(metrics, "raftsman_certificate_untrusted").is_some_and(|untrusted| untrusted > 0.0) {
@@ -237,7 +237,7 @@ fn of_node(name: &str, metrics: &str) -> Vec<Finding> {
         findings.push(Finding::wrong("certificate", name, found, cure));
     } else if let Some(days) = days {
         let (found, cure) =
-            (format!("its certificate counts for {days:.0} days"), "renew it: `raftsman help security`");
+            (format!("its certificate expires in {days:.0} days"), "renew it: `raftsman help security`");
         findings.push(Finding::of(days >= CERTIFICATE_DAYS_MIN, "certificate", name, found, cure));
     }
     if greatest(metrics, "raftsman_certificate_error").is_some_and(|error| error > 0.0) {
@@ -248,7 +248,7 @@ fn of_node(name: &str, metrics: &str) -> Vec<Finding> {
     findings
 }
 
-/// The greatest sample of a metric, by its distance from 0.
+/// Returns the largest absolute value among the samples of a metric.
 fn greatest(metrics: &str, name: &str) -> Option<f64> {
     let samples = metrics.lines().filter_map(|line| {
         let rest = line.strip_prefix(name)?;
@@ -276,7 +276,7 @@ fn of_token(token: &pb::Token, now: i64) -> Option<Finding> {
     let expires = token.expire_time.filter(|_| token.last_use_time.is_some())?;
     let verb = if expires.seconds > now { "expires" } else { "expired" };
     let found = format!("token {} {verb} at {}", token.name, read_timestamp(expires).ok()?);
-    let cure = format!("create a new one, hand it out, then run `raftsman auth revoke {}`", token.token_id);
+    let cure = format!("create a new token, distribute it, then run `raftsman auth revoke {}`", token.token_id);
     let is_near = TOKEN_SECONDS_LEFT.contains(&(expires.seconds - now));
     is_near.then(|| Finding::wrong("token", &token.token_id, found, cure))
 }
@@ -290,30 +290,30 @@ async fn stopped(dir: &Path) -> Result<Vec<Finding>, Failure> {
 }
 
 fn of_stopped(found: &Stopped) -> Vec<Finding> {
-    let cluster = if found.cluster_id.is_empty() { "of no cluster yet" } else { &found.cluster_id };
+    let cluster = if found.cluster_id.is_empty() { "not initialized" } else { &found.cluster_id };
     let log = found.log.map_or("no entries".to_owned(), |(first, last)| format!("entries {first} to {last}"));
     let mut findings = vec![
         Finding::right("data", "", format!("node {}, cluster {cluster}", found.node_id)),
-        Finding::right("format", "", format!("{}, which this release reads", found.feature_level)),
+        Finding::right("format", "", format!("feature level {}, supported by this release", found.feature_level)),
         Finding::right("log", "", format!("{log}, none missing or damaged")),
         Finding::right(
             "digest",
             "",
-            format!("{} after entry {}, of {}", found.digest, found.index, found.time),
+            format!("{} after entry {}, at {}", found.digest, found.index, found.time),
         ),
         Finding::of(
             found.disk.free_percent() >= 15,
             "disk",
             "",
             format!("{} % free", found.disk.free_percent()),
-            "free space: below 10 % submits are refused",
+            "free up disk space; submits are rejected below 10 % free",
         ),
     ];
     findings.extend(found.damage.iter().map(|damage| Finding::wrong("data", "", damage, DAMAGED)));
     if found.violations.is_empty() {
-        findings.push(Finding::right("tables", "", "no contradiction"));
+        findings.push(Finding::right("tables", "", "no inconsistencies"));
     }
-    let cure = "replace this node: `raftsman help operations`; and report this, since it is a bug";
+    let cure = "replace this node (see `raftsman help operations`) and report this as a bug";
     let listed = found.violations.iter().take(VIOLATIONS_MAX);
     findings.extend(listed.map(|violation| Finding::wrong("tables", "", violation, cure)));
     findings
@@ -358,18 +358,18 @@ mod tests {
         };
         let findings = [of_cluster(&status), of_node("n1", metrics), vec![of_group(&group)]].concat();
         expect_test::expect![[r#"
-            leader |  | ok | n1 leads term 3
-            node | n1 | ok | it answers, 0 entries behind
-            node | n2 | wrong | it answers, 20000 entries behind
-            node | n3 | wrong | it does not answer
+            leader |  | ok | n1 is the leader in term 3
+            node | n1 | ok | up, 0 entries behind
+            node | n2 | wrong | up, 20000 entries behind
+            node | n3 | wrong | unreachable
             releases |  | wrong | 0.1.0 (commit not reported, feature level 1) on n1; 0.2.0 (commit not reported, feature level 1) on n2
             disk | n1 | wrong | 12 % free
-            clocks | n1 | wrong | 1.500 s from the majority's at most
-            certificate | n1 | wrong | its certificate counts for 13 days
+            clocks | n1 | wrong | clock skew is at most 1.500 s
+            certificate | n1 | wrong | its certificate expires in 13 days
             node group | trade | wrong | 0 TaskTrackers are online, 5 runs are ready"#]]
         .assert_eq(&shown(&findings));
         assert!(findings.iter().all(|finding| finding.cure.as_ref().is_none_or(|cure| !cure.is_empty())));
         let nobody = of_cluster(&pb::StatusResponse::default());
-        assert_eq!(shown(&nobody[..1]), "leader |  | wrong | none is known");
+        assert_eq!(shown(&nobody[..1]), "leader |  | wrong | no leader is known");
     }
 }

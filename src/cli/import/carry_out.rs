@@ -1,4 +1,4 @@
-//! What every import does once the fate of its rows is known: submit, say what became of each, and keep the report.
+//! Executes an import plan: submits the jobs, records each row's outcome, and writes the report.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -18,14 +18,15 @@ use crate::domain::{Clock, SystemClock, Timestamp};
 use crate::import::{Carried, Note, Reason};
 use crate::wire::{self, pb};
 
-/// Requests under way at a time: the cluster gathers them into few entries of its log.
+/// The number of concurrent requests. The cluster batches them into a few log entries.
 const IN_FLIGHT_MAX: usize = 64;
-/// 9999-01-01: when the stand-in of a suspended job is due.
+/// 9999-01-01, the due time of the placeholder for a suspended job.
 const END_OF_TIME_MS: u64 = 253_370_764_800_000;
 /// How often one job can be deleted and imported again within the 24 hours for which the cluster remembers a request.
 const REIMPORTS_MAX: u32 = 100;
 
-/// Submits what is carried, unless it is a rehearsal, and tells all of it. Fails if rows were left or none was found.
+/// Submits the planned jobs, unless this is a dry run, and prints the report. Fails if any row was skipped or
+/// no row was found.
 pub(super) async fn carry_out(global: &Global, mut report: Report, path: Option<&Path>) -> Outcome {
     if report.is_dry_run() && !report.is_empty() {
         preview(global, &mut report).await;
@@ -40,26 +41,26 @@ pub(super) async fn carry_out(global: &Global, mut report: Report, path: Option<
     if report.is_empty() {
         let origin = report.origin().name;
         return Err(anyhow::anyhow!(
-            "no job of {origin} was found in the files; export the rows of its job tables"
+            "no {origin} jobs were found in the files; export the rows of its job tables"
         )
         .into());
     }
     match report.left() {
         0 => Ok(()),
-        left => Err(anyhow::anyhow!("{left} rows were left: the report says why").into()),
+        left => Err(anyhow::anyhow!("{left} rows were not imported; see the report for the reasons").into()),
     }
 }
 
 fn write(path: &Path, report: &Report) -> Outcome {
-    let text = serde_json::to_string_pretty(&report.json()).expect("a Value can be written") + "\n";
+    let text = serde_json::to_string_pretty(&report.json()).expect("a JSON value can be serialized") + "\n";
     let told = |error| Failure::usage("--report", format!("{}: {error}", path.display()));
     std::fs::write(path, text).map_err(told)?;
     say(format!("report written to {}", path.display()));
     Ok(())
 }
 
-/// Submits what is carried, a few at a time. Once the cluster cannot be asked no more are begun; those under way are waited
-/// for, so that the report knows them.
+/// Submits the planned jobs concurrently. After a connection error no new submits start, but those in flight
+/// are awaited so that the report includes them.
 async fn submit(global: &Global, report: &mut Report) -> Outcome {
     let client = &global.connect.client().await?;
     let carried = report.carried();
@@ -86,25 +87,25 @@ async fn submit(global: &Global, report: &mut Report) -> Outcome {
     failed.map_or(Ok(()), |error| Err(error.into()))
 }
 
-/// On stderr, and not where that is no terminal.
+/// Creates a progress bar on stderr. It is hidden if stderr is not a terminal.
 fn bar(rows: usize) -> ProgressBar {
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} jobs  {per_sec}  {eta} left")
-        .expect("the template is right");
+        .expect("the template is valid");
     ProgressBar::new(rows as u64).with_style(style)
 }
 
-/// What the cluster said to one submit.
+/// The result of one submit.
 enum Submitted {
-    /// With its id, and whether this is the answer to an earlier import.
+    /// The job was accepted. `replayed` means that this is the stored response to an earlier import.
     Taken {
         job_id: String,
         replayed: bool,
     },
-    /// A job lives under its task id.
+    /// An active job has the same task id.
     Exists {
         job_id: String,
     },
-    /// The request is remembered with another content.
+    /// The request id was used before with different content.
     Otherwise,
     /// The request is remembered, but its job was deleted since.
     Deleted,
@@ -113,7 +114,7 @@ enum Submitted {
     Refused(Note),
 }
 
-/// What became of one job; an error means that the cluster could not be asked.
+/// Imports one job. An error means that the cluster was unavailable.
 async fn one(client: &JobClient, carried: &Carried, from: &str) -> Result<Done, ClientError> {
     let job = carried.at(SystemClock.wall());
     // The cluster replays its first response to a request id, so each import after a deletion needs another id. The ids
@@ -133,19 +134,20 @@ async fn one(client: &JobClient, carried: &Carried, from: &str) -> Result<Done, 
                 Done::There { job_id, note: None }
             }
             Submitted::Otherwise => {
-                let told = "its request is remembered with another content";
+                let told = "an earlier import used the same request id with different content";
                 Done::There { job_id: String::new(), note: Some(Note::new(Reason::ImportedOtherwise, told)) }
             }
             Submitted::Refused(note) => Done::Refused(note),
         });
     }
     let problem =
-        format!("it was imported and deleted {REIMPORTS_MAX} times within 24 hours; import it tomorrow");
+        format!("the job was imported and deleted {REIMPORTS_MAX} times within 24 hours; try again tomorrow");
     Ok(Done::Refused(Note::new(Reason::ClusterRefused, problem)))
 }
 
-/// A job that was paused must not run on its way in: a stand-in that is due at the end of time is submitted, suspended, and
-/// replaced by the job, which stays suspended. Each step is done once, so an import that broke off goes on where it was.
+/// Imports a suspended job without letting it run. A placeholder that is due in the year 9999 is submitted,
+/// suspended, and then replaced by the real job, which stays suspended. Each step is idempotent, so an
+/// interrupted import resumes.
 async fn suspended(
     client: &JobClient,
     attempt: Attempt<'_>,

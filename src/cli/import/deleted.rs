@@ -20,7 +20,7 @@ pub(super) struct Attempt<'a> {
     pub(super) deletions: usize,
 }
 
-/// What happened to the job of an earlier import.
+/// The state of the job that an earlier import created.
 pub(super) enum Earlier {
     Deleted,
     NotDeleted,

@@ -1,4 +1,4 @@
-//! `raftsman import dkron`: the jobs of Dkron, as its API gives them.
+//! `raftsman import dkron`: imports jobs from responses of the Dkron API.
 
 use std::path::{Path, PathBuf};
 
@@ -17,19 +17,21 @@ use crate::import::{Zone, read_characters};
 
 const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };
 
-/// Import jobs from the API of Dkron
+/// Import jobs from the Dkron API
 ///
-/// Give the answers of GET /v1/jobs, or of GET /v1/jobs/NAME:
+/// Pass the saved responses of GET /v1/jobs or GET /v1/jobs/NAME:
 ///   curl http://DKRON:8080/v1/jobs > jobs.json
-/// A job keeps its name. What the executors shell and http did becomes a script, for TaskTrackers with
-/// --script-from-payload; of another executor the name is the kind, and its settings are the payload.
+/// Each job keeps its name. Jobs of the shell and http executors become scripts, for TaskTrackers that
+/// run with --script-from-payload. For any other executor, its name becomes the job kind and its
+/// settings become the payload.
 ///
-/// Dkron runs a job on all nodes that have its tags, unless one has a count, as in "role": "web:1".
-/// Here each run has one TaskTracker, so such jobs are left unless you say --one-node.
+/// Dkron runs a job on all nodes that match its tags, unless a tag has a count, as in "role": "web:1".
+/// Raftsman runs each run on one TaskTracker, so such jobs are skipped unless you pass --one-node.
 ///
-/// Every job gets a fate: imported, already there, or left with a reason. What has no counterpart is
-/// told by its name and value. Running it again with the same files is safe: a job that lives stays.
-/// Exits 1 if jobs were left. `raftsman help migrating-from-others` has what becomes of what.
+/// Each job is reported as imported, already there, or skipped (LEFT) with a reason. Settings without
+/// an equivalent are listed with their values. Repeating the import with the same files is safe:
+/// active jobs are not changed. Exits 1 if any job was skipped. See
+/// `raftsman help migrating-from-others` for how settings are mapped.
 ///
 /// Examples:
 ///   raftsman import dkron jobs.json --time-zone Europe/Berlin --dry-run
@@ -37,34 +39,35 @@ const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Import {
-    /// The answers of the API
+    /// Files with the API responses
     #[arg(value_name = "FILE", required = true)]
     files: Vec<String>,
-    /// Say what would become of every job, and submit nothing
+    /// Show the outcome for each job without submitting anything
     #[arg(long)]
     dry_run: bool,
-    /// The zone of Dkron's servers, for schedules that name none: an IANA name, or an offset such as GMT+8
+    /// Time zone of the Dkron servers, for schedules that specify none: an IANA name, or an offset such as
+    /// GMT+8
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
-    /// What cron jobs do when the clocks change
+    /// How cron jobs handle daylight saving time changes
     #[arg(long, value_enum, ignore_case = true, default_value = "skip-first")]
     dst: Dst,
-    /// The node group of the jobs
+    /// Node group of the imported jobs
     #[arg(long, short = 'g', value_name = "GROUP", default_value = "default")]
     node_group: String,
-    /// Take the node group from this tag where a job has it
+    /// Take the node group from this tag, if a job has it
     #[arg(long, value_name = "TAG")]
     group_tag: Option<String>,
-    /// The kind of scripts
+    /// Job kind for scripts
     #[arg(long, value_name = "KIND", default_value = "sh")]
     kind: String,
-    /// Import jobs that ran on several nodes at once: each run has one TaskTracker then
+    /// Also import jobs that ran on several nodes at once; each run then executes on one TaskTracker
     #[arg(long)]
     one_node: bool,
-    /// How long a retry waits
-    #[arg(long, value_name = "SPAN", default_value = "1s")]
+    /// Delay before a retry
+    #[arg(long, value_name = "DURATION", default_value = "1s")]
     retry_delay: Millis,
-    /// Write what became of every job here, as JSON
+    /// Write the outcome for each job to this file as JSON
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
 }
@@ -77,7 +80,8 @@ impl Import {
         }
         let files = jobs_of(&self.files)?;
         if zone.name.is_none() && needs_zone(&files) {
-            let problem = "is missing: there are schedules without a zone. Give the one that Dkron's servers have, such as UTC";
+            let problem = "is required because some schedules have no time zone; use the zone of the Dkron \
+             servers, such as UTC";
             return Err(Failure::usage("--time-zone", problem));
         }
         let options = Options {
@@ -97,7 +101,7 @@ impl Import {
     }
 }
 
-/// What is wrong with each file is told at once.
+/// Reads all files, and reports the errors of all of them together.
 fn jobs_of(paths: &[String]) -> Result<Vec<JobsOfFile>, Failure> {
     let (mut files, mut wrong) = (Vec::new(), Vec::new());
     for path in paths {

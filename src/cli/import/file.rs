@@ -1,4 +1,4 @@
-//! The files of an import: which table each one holds, its rows, and how it was read.
+//! Reads the input files of an import and determines which table each one holds.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,23 +11,23 @@ use super::super::output::say;
 use crate::domain::FieldError;
 use crate::import::{BYTES_MAX, FileError, How, Part, Record, Tables, read};
 
-/// What the files hold.
+/// The tables that were read from the input files.
 #[derive(Debug)]
 pub(super) struct Files<T> {
-    /// A file's name, a table that it has, and the rows.
+    /// The file name, table and rows of each table found.
     pub(super) tables: Vec<(Arc<str>, T, Vec<Record>)>,
-    /// For the report: a line for each table.
+    /// For the report: how each table was read.
     pub(super) read_as: Vec<Value>,
-    /// For the report: the lists of which pages are missing.
+    /// For the report: the paged lists that are incomplete.
     pub(super) warnings: Vec<String>,
     /// The length that paged responses state for each table.
     listed_totals: BTreeMap<String, usize>,
 }
 
-/// Reads all files, `[TABLE=]FILE` each.
+/// Reads all files. Each argument has the form `[TABLE=]FILE`.
 ///
 /// # Errors
-/// What is wrong with each of them.
+/// A usage error that lists the problem of each unreadable file.
 pub(super) fn read_files<T: Tables>(arguments: &[String], how: How) -> Result<Files<T>, Failure> {
     let mut files = Files {
         tables: Vec::new(),
@@ -108,24 +108,24 @@ impl<T: Tables> Files<T> {
     }
 
     fn skip(&mut self, name: &Arc<str>) {
-        say(format!("{name}: skipped, as {} keeps no jobs in it", T::SHAPE.of));
+        say(format!("{name}: skipped, because {} stores no jobs in this table", T::SHAPE.of));
         self.read_as.push(json!({ "file": name.as_ref(), "table": null, "rows": 0, "assumed": [] }));
     }
 }
 
 fn no_table<T: Tables>(path: &str) -> String {
     let (of, example) = (T::SHAPE.of, T::EXAMPLE);
-    format!("{path}: its name contains no table of {of}; say which one it is, such as {example}={path}")
+    format!("{path}: the file name contains no {of} table name; specify the table, as in {example}={path}")
 }
 
 pub(super) fn bytes_of(path: &str) -> Result<Vec<u8>, String> {
     let unreadable = |error: std::io::Error| format!("{path}: {error}");
     let about = std::fs::metadata(path).map_err(unreadable)?;
     if about.is_dir() {
-        return Err(format!("{path}: is a folder; give its files, such as {path}/*.csv"));
+        return Err(format!("{path}: is a directory; pass its files, such as {path}/*.csv"));
     }
     if about.len() > BYTES_MAX {
-        return Err(format!("{path}: has {} bytes; at most {BYTES_MAX}: split it", about.len()));
+        return Err(format!("{path}: has {} bytes, and the limit is {BYTES_MAX}; split the file", about.len()));
     }
     std::fs::read(path).map_err(unreadable)
 }
@@ -139,7 +139,7 @@ mod tests {
 
     fn file(folder: &tempfile::TempDir, name: &str, text: &str) -> String {
         let path = folder.path().join(name);
-        std::fs::write(&path, text).expect("it is written");
+        std::fs::write(&path, text).expect("the file is written");
         path.display().to_string()
     }
 
@@ -150,7 +150,7 @@ mod tests {
     }
 
     fn refusal(argument: &str) -> String {
-        read_files::<Table>(&[argument.to_owned()], How::default()).expect_err("it is wrong").message()
+        read_files::<Table>(&[argument.to_owned()], How::default()).expect_err("the file is invalid").message()
     }
 
     #[test]
@@ -160,10 +160,10 @@ mod tests {
         assert_eq!(tables(&named), [("2026-lts_wjq_trade.csv".into(), Table::Executable, 1)]);
         let other = file(&folder, "queue.csv", ROWS);
         assert_eq!(tables(&format!("lts_repeat_job_queue={other}"))[0].1, Table::Repeat);
-        assert!(refusal(&other).contains("contains no table of LTS"));
+        assert!(refusal(&other).contains("contains no LTS table name"));
         assert!(refusal(&file(&folder, "lts_cron_job_queue.csv", "a,b\n")).contains("has no column task_id"));
         assert!(refusal(&format!("{other}.gone")).contains("No such file"));
-        assert!(refusal(&folder.path().display().to_string()).contains("is a folder; give its files"));
+        assert!(refusal(&folder.path().display().to_string()).contains("is a directory; pass its files"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `raftsman import lts`: the job tables of LTS, as its database exports them.
+//! `raftsman import lts`: imports jobs from database exports of the LTS job tables.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,17 +15,19 @@ use crate::lts::{Options, Table, plan};
 
 const LTS: Origin = Origin { name: "LTS", id_key: "lts_job_id" };
 
-/// Import jobs from the tables of LTS
+/// Import jobs from the LTS database tables
 ///
-/// Give all tables at once: lts_cron_job_queue, lts_repeat_job_queue, lts_suspend_job_queue and an
-/// lts_wjq_GROUP for each node group; also lts_executing_job_queue, so that what still ran is told.
-/// A file is what a database or a tool of one saves: CSV with any separator, the output of
-/// mysql --batch, JSON, xlsx, also packed by gzip. Its name contains the table's name; else say
-/// TABLE=FILE. `raftsman help migrating-from-lts` has the SELECTs. What had to be guessed is told.
+/// Pass all tables in one call: lts_cron_job_queue, lts_repeat_job_queue, lts_suspend_job_queue, and
+/// lts_wjq_GROUP for each node group. Add lts_executing_job_queue to list the jobs that were still
+/// running. Supported formats are CSV with any separator, mysql --batch output, JSON and xlsx,
+/// optionally compressed with gzip. If a file's name does not contain its table's name, use
+/// TABLE=FILE. Guesses about a file's format are reported. See `raftsman help migrating-from-lts` for
+/// the SELECT statements.
 ///
-/// Every row gets a fate: imported, already there, folded into its template, or left with a reason.
-/// Running it again with the same files is safe: a job that lives under the same task id stays, and
-/// for 24 h a job that was imported and has ended is not run again. Exits 1 if rows were left.
+/// Each row is reported as imported, already there, folded into its template, or skipped (LEFT) with
+/// a reason. Repeating the import with the same files is safe: an active job with the same task id is
+/// not changed, and an imported job that has finished is not run again within 24 h of its import.
+/// Exits 1 if any row was skipped.
 ///
 /// Examples:
 ///   raftsman import lts export/*.csv --time-zone Asia/Shanghai --dry-run
@@ -34,42 +36,42 @@ const LTS: Origin = Origin { name: "LTS", id_key: "lts_job_id" };
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Import {
-    /// The tables
+    /// Files with the exported tables
     #[arg(value_name = "[TABLE=]FILE", required = true)]
     files: Vec<String>,
-    /// Say what would become of every row, and submit nothing
+    /// Show the outcome for each row without submitting anything
     #[arg(long)]
     dry_run: bool,
-    /// The zone of the JVMs of the old JobTrackers, in which they read cron expressions: an IANA name, or an offset such as
-    /// GMT+8
+    /// Time zone in which the LTS JobTrackers' JVMs evaluated cron expressions: an IANA name, or an offset
+    /// such as GMT+8
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
-    /// What cron jobs do when the clocks change; LTS did skip-second
+    /// How cron jobs handle daylight saving time changes; LTS behaves like skip-second
     #[arg(long, value_enum, ignore_case = true, default_value = "skip-second")]
     dst: Dst,
-    /// The kind of the jobs, or GROUP=KIND for those of a node group; can be given many times
+    /// Job kind for all jobs, or GROUP=KIND for one node group; can be repeated
     #[arg(long = "kind", value_name = "[GROUP=]KIND")]
     kinds: Vec<String>,
-    /// Take the kind from this parameter where a job has it
+    /// Take the job kind from this parameter, if a job has it
     #[arg(long, value_name = "PARAM")]
     kind_param: Option<String>,
-    /// Give the parameters as the payload too, as a JSON object
+    /// Also pass the parameters as the payload, encoded as a JSON object
     #[arg(long)]
     params_as_payload: bool,
-    /// LTS's job.max.retry.times: no job gets more retries
+    /// Maximum number of retries for any job (job.max.retry.times in LTS)
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     retries_max: u32,
-    /// LTS's jobtracker.job.retry.interval.millis
-    #[arg(long, value_name = "SPAN", default_value = "30s")]
+    /// Delay before a retry (jobtracker.job.retry.interval.millis in LTS)
+    #[arg(long, value_name = "DURATION", default_value = "30s")]
     retry_delay: Millis,
-    /// Backslashes in the files are escapes, as MySQL and its SELECT ... INTO OUTFILE write them; needed only if a file does
-    /// not show that
+    /// Treat backslashes as escapes, as written by MySQL's SELECT ... INTO OUTFILE; needed only if this is
+    /// not detected
     #[arg(long)]
     backslash_escapes: bool,
-    /// The character set of the files, if it is guessed wrong: utf-8, gbk, big5, windows-1252 ...
+    /// Character encoding of the files, if it is not detected correctly: utf-8, gbk, big5, windows-1252 ...
     #[arg(long, value_name = "NAME")]
     encoding: Option<Encoding>,
-    /// Write what became of every row here, as JSON
+    /// Write the outcome for each row to this file as JSON
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
 }
@@ -82,8 +84,8 @@ impl Import {
         let files: Files<Table> = read_files(&self.files, How { dialect, encoding: self.encoding })?;
         let plan = plan(&files.tables, &options, SystemClock.wall());
         if options.time_zone.is_none() && plan.has_cron() {
-            let problem = "is missing: there are cron jobs. Give the zone that the JVMs of the old JobTrackers had \
-                           (-Duser.timezone, else their host's), such as Asia/Shanghai";
+            let problem = "is required because there are cron jobs; use the time zone of the LTS JobTrackers' JVMs \
+                           (-Duser.timezone, or their host's zone), such as Asia/Shanghai";
             return Err(Failure::usage("--time-zone", problem));
         }
         let report = Report::new(LTS, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
@@ -145,10 +147,10 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let path = folder.path().join("lts_cron_job_queue.csv");
         std::fs::write(&path, "task_id,task_tracker_node_group,cron_expression\nt,g,0 0 2 * * ?\n")
-            .expect("it is written");
+            .expect("the file is written");
         let global = <super::super::super::Cli as Parser>::parse_from(["raftsman", "version"]).global;
         let failure =
             import(&[path.to_str().expect("text"), "--dry-run"]).run(&global).await.expect_err("no zone");
-        assert!(failure.message().contains("--time-zone: is missing"), "{}", failure.message());
+        assert!(failure.message().contains("--time-zone: is required"), "{}", failure.message());
     }
 }

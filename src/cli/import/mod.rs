@@ -1,4 +1,4 @@
-//! `raftsman import`: jobs of other schedulers.
+//! `raftsman import`: imports jobs from other schedulers.
 
 mod carry_out;
 mod deleted;
@@ -14,7 +14,7 @@ use clap::Subcommand;
 use super::Global;
 use super::failure::Outcome;
 
-/// Take over the jobs of another scheduler
+/// Import jobs from another scheduler
 #[derive(Debug, clap::Args)]
 pub(super) struct ImportCommand {
     #[command(subcommand)]

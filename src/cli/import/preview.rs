@@ -1,7 +1,8 @@
-//! Predicts for `--dry-run` which jobs an import would leave alone. It only reads.
+//! Predicts for `--dry-run` which jobs the cluster already has, using only reads.
 //!
-//! The real import relies on the request ids that the cluster remembers, which cannot be read. So a job that existed within the
-//! request window and was not deleted is assumed to come from an earlier import of the same row.
+//! The real import relies on the request ids that the cluster stores for deduplication, which cannot be read.
+//! So a job that existed within the request window and was not deleted is assumed to come from an earlier
+//! import of the same row.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +44,7 @@ pub(super) async fn preview(global: &Global, report: &mut Report) {
     }
 }
 
-/// The index and the job id of each row that an import would leave alone.
+/// Returns the index and job id of each row whose job already exists.
 async fn existing(global: &Global, report: &Report) -> Result<Vec<(usize, String)>, Failure> {
     // This fails at once if nothing listens, whereas a JobClient would retry until its timeout.
     global.connect.straight().await?;
@@ -79,7 +80,7 @@ async fn existing_job(
     }
 }
 
-/// The time from which the cluster remembers requests.
+/// Returns the start of the window in which the cluster deduplicates requests.
 async fn request_window_start(client: &JobClient) -> Result<Timestamp, ClientError> {
     let call = async |via, request| cluster(via).get_limits(request).await;
     let limits = client.read(pb::GetLimitsRequest::default(), call).await?.limits;
@@ -87,7 +88,7 @@ async fn request_window_start(client: &JobClient) -> Result<Timestamp, ClientErr
     Ok(SystemClock.wall() - Millis::new(window))
 }
 
-/// Empty if the caller may not read the audit log.
+/// Reads the audit records since `since`. The result is empty if the caller may not read the audit log.
 async fn last_actions(client: &JobClient, since: Timestamp) -> Result<LastActions, ClientError> {
     let time = Some(pb::TimeSpan { from_time: Some(timestamp(since)), ..Default::default() });
     let records = job_audit(client, pb::ListAuditRequest { time, ..Default::default() }).await?;

@@ -1,4 +1,5 @@
-//! What became of every row: as JSON for a file, as a table of what a person has to look at, and as one line of totals.
+//! The import report: the outcome of every row as JSON, a table of the rows that need attention, and a line
+//! of totals.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,13 +10,13 @@ use super::super::Global;
 use super::super::output::{Column, Format, Row, Shape, column, say, warn, wide};
 use crate::import::{Carried, Entry, Fate, Note, Plan, Reason};
 
-/// What the cluster said to a job.
+/// The result of submitting one job.
 #[derive(Clone, Debug)]
 pub(super) enum Done {
     Imported {
         job_id: String,
     },
-    /// It came with an earlier import, or a job lives under its task id.
+    /// An earlier import created the job, or an active job has the same task id.
     There {
         job_id: String,
         note: Option<Note>,
@@ -25,15 +26,15 @@ pub(super) enum Done {
     Refused(Note),
 }
 
-/// Where jobs come from.
+/// The scheduler that jobs are imported from.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Origin {
     pub(super) name: &'static str,
-    /// What the report calls the id that a job had there.
+    /// The JSON key for a job's id in that scheduler.
     pub(super) id_key: &'static str,
 }
 
-/// The rows of an import with their fates.
+/// The rows of an import with their outcomes.
 #[derive(Debug)]
 pub(super) struct Report {
     origin: Origin,
@@ -48,7 +49,7 @@ pub(super) struct Report {
     done: BTreeMap<usize, Done>,
 }
 
-/// Words of the report; they never change their meaning.
+/// The outcome codes of the report. They are stable.
 const IMPORTED: &str = "IMPORTED";
 const WOULD_IMPORT: &str = "WOULD_IMPORT";
 const ALREADY_THERE: &str = "ALREADY_THERE";
@@ -58,7 +59,7 @@ const LEFT: &str = "LEFT";
 const MISSING_WARNING: &str = "some jobs of an earlier import no longer exist and were not imported again; to import deleted jobs \
                                again, use a token that may read the audit log";
 
-/// How a row is told.
+/// The outcome of one row, as the report shows it.
 struct Told<'a> {
     outcome: &'static str,
     reason: Option<&'a Note>,
@@ -66,7 +67,7 @@ struct Told<'a> {
     suspended: bool,
 }
 
-/// Rows that are shown of those with one note.
+/// The number of rows that the table shows for one repeated note.
 const REPEATED_MAX: usize = 3;
 
 const COLUMNS: [Column; 8] = [
@@ -76,7 +77,7 @@ const COLUMNS: [Column; 8] = [
     column("TASK_ID"),
     column("OUTCOME"),
     column("CODE"),
-    column("WHY"),
+    column("MESSAGE"),
     wide("FILE"),
 ];
 
@@ -113,7 +114,7 @@ impl Report {
         self.cluster_checked = true;
     }
 
-    /// What is to be submitted, with its place.
+    /// Returns the jobs to submit, each with its row index.
     pub(super) fn carried(&self) -> Vec<(usize, Carried)> {
         let carried = |(at, entry): (usize, &Entry)| match &entry.fate {
             Fate::Carry(carried) => Some((at, Carried::clone(carried))),
@@ -157,7 +158,7 @@ impl Report {
         entries.map(|(at, entry)| show(entry, self.told(at, entry, &not_tried))).collect()
     }
 
-    /// Rows by outcome.
+    /// Counts the rows by outcome.
     fn totals(&self) -> BTreeMap<&'static str, usize> {
         let mut totals = BTreeMap::new();
         for outcome in self.each(|_, told| told.outcome) {
@@ -170,7 +171,7 @@ impl Report {
         self.totals().get(LEFT).copied().unwrap_or(0)
     }
 
-    /// The whole report.
+    /// Returns the whole report as JSON.
     pub(super) fn json(&self) -> Value {
         let rows = self.each(|entry, told| row_json(entry, told, self.origin.id_key));
         json!({
@@ -179,7 +180,7 @@ impl Report {
         })
     }
 
-    /// Prints the rows that a person should look at, and the totals on stderr.
+    /// Prints the rows that need attention, and the totals on stderr.
     pub(super) fn print(&self, global: &Global) -> io::Result<()> {
         let mut lines: Vec<Line> = self.each(rows_of).into_iter().flatten().collect();
         let is_for_people = matches!(global.output, Format::Table | Format::Wide);
@@ -213,12 +214,13 @@ fn row_json(entry: &Entry, told: Told<'_>, id_key: &str) -> Value {
 
 /// A line of the table.
 struct Line {
-    /// What most jobs of a file may share.
+    /// The message, if it is a kind of note that many rows may repeat.
     shared: Option<String>,
     row: Row,
 }
 
-/// Takes away the lines beyond the third that share what they say, and says how many they were.
+/// Keeps only the first `REPEATED_MAX` lines of each repeated note, and returns a summary line for the
+/// others.
 fn take_repeated(lines: &mut Vec<Line>) -> Vec<String> {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
     lines.retain(|line| match &line.shared {
@@ -233,7 +235,7 @@ fn take_repeated(lines: &mut Vec<Line>) -> Vec<String> {
     more.map(|(message, count)| format!("{} more: {message}", count - REPEATED_MAX)).collect()
 }
 
-/// A line for the reason, and one for each note.
+/// Returns one line for the row's skip reason, if any, and one for each note.
 fn rows_of(entry: &Entry, told: Told<'_>) -> Vec<Line> {
     let row = |note: &Note| Row {
         id: entry.task_id.clone(),
@@ -269,7 +271,7 @@ mod tests {
     fn report(dry_run: bool) -> Report {
         let csv = "task_id,task_tracker_node_group,cron_expression,trigger_time\n\
                    a,g,,\nb,g,* * *,\nc,g,,1000\nc,g,,1000\n";
-        let parts = read::<Table>(csv.as_bytes(), How::default()).expect("it is read");
+        let parts = read::<Table>(csv.as_bytes(), How::default()).expect("the CSV is valid");
         let rows = parts.into_iter().flat_map(|part| part.rows).collect();
         let now = crate::domain::Timestamp::from_millis(1_800_000_000_000);
         let files = [("f.csv".into(), Table::Executable, rows)];

@@ -1,4 +1,4 @@
-//! `raftsman import xxl-job`: the jobs of XXL-JOB, as its database exports them.
+//! `raftsman import xxl-job`: imports jobs from database exports of XXL-JOB.
 
 use std::path::PathBuf;
 
@@ -15,16 +15,18 @@ use crate::xxl_job::{Options, Table, plan};
 
 const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
 
-/// Import jobs from the tables of XXL-JOB 2 and 3
+/// Import jobs from the database tables of XXL-JOB 2 and 3
 ///
-/// Give the tables xxl_job_info and xxl_job_group, as mysqldump, mysql --batch or a tool of a database
-/// saves them: SQL, CSV with any separator, JSON, xlsx, also packed by gzip; also one file with both.
-/// A job becomes xxl-ID in the node group that is called like its executor. Its handler is the kind,
-/// its parameter the payload; scripts (GLUE) are for TaskTrackers with --script-from-payload.
+/// Pass the tables xxl_job_info and xxl_job_group, in one file or several. Supported formats are SQL
+/// (mysqldump), mysql --batch output, CSV with any separator, JSON and xlsx, optionally compressed
+/// with gzip. Each job gets the task id xxl-ID in a node group named after its executor. Its handler
+/// becomes the job kind and its parameter becomes the payload. GLUE scripts need TaskTrackers that run
+/// with --script-from-payload.
 ///
-/// Every job gets a fate: imported, already there, or left with a reason. What has no counterpart is
-/// told by its name and value. Running it again with the same files is safe: a job that lives stays.
-/// Exits 1 if jobs were left. `raftsman help migrating-from-others` has what becomes of what.
+/// Each job is reported as imported, already there, or skipped (LEFT) with a reason. Settings without
+/// an equivalent are listed with their values. Repeating the import with the same files is safe:
+/// active jobs are not changed. Exits 1 if any job was skipped. See
+/// `raftsman help migrating-from-others` for how settings are mapped.
 ///
 /// Examples:
 ///   raftsman import xxl-job *xxl_job* --time-zone Asia/Shanghai --dry-run
@@ -32,37 +34,38 @@ const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Import {
-    /// The tables
+    /// Files with the exported tables
     #[arg(value_name = "[TABLE=]FILE", required = true)]
     files: Vec<String>,
-    /// Say what would become of every job, and submit nothing
+    /// Show the outcome for each job without submitting anything
     #[arg(long)]
     dry_run: bool,
-    /// The zone of the JVM of xxl-job-admin, in which it read cron expressions: an IANA name, or an offset such as GMT+8
+    /// Time zone in which xxl-job-admin's JVM evaluated cron expressions: an IANA name, or an offset such as
+    /// GMT+8
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
-    /// What cron jobs do when the clocks change; XXL-JOB did skip-second
+    /// How cron jobs handle daylight saving time changes; XXL-JOB behaves like skip-second
     #[arg(long, value_enum, ignore_case = true, default_value = "skip-second")]
     dst: Dst,
-    /// The node group of an executor by its number, or of all that no file names; can be given many times
+    /// Node group for the executor with this number, or for all executors that no file names; can be repeated
     #[arg(long = "node-group", short = 'g', value_name = "[NUMBER=]GROUP")]
     node_groups: Vec<String>,
-    /// The kind of scripts
+    /// Job kind for scripts
     #[arg(long, value_name = "KIND", default_value = "sh")]
     kind: String,
-    /// Import jobs that ran on all executors at once (SHARDING_BROADCAST): each run has one TaskTracker then
+    /// Also import broadcast jobs (SHARDING_BROADCAST); each run then executes on one TaskTracker
     #[arg(long)]
     one_node: bool,
-    /// How long a retry waits; XXL-JOB looked every 10s
-    #[arg(long, value_name = "SPAN", default_value = "10s")]
+    /// Delay before a retry; XXL-JOB checks for failed jobs every 10s
+    #[arg(long, value_name = "DURATION", default_value = "10s")]
     retry_delay: Millis,
-    /// Backslashes in the files are escapes, as MySQL writes them; needed only if a file does not show that
+    /// Treat backslashes as escapes, as written by MySQL; needed only if this is not detected
     #[arg(long)]
     backslash_escapes: bool,
-    /// The character set of the files, if it is guessed wrong: utf-8, gbk, big5, windows-1252 ...
+    /// Character encoding of the files, if it is not detected correctly: utf-8, gbk, big5, windows-1252 ...
     #[arg(long, value_name = "NAME")]
     encoding: Option<Encoding>,
-    /// Write what became of every job here, as JSON
+    /// Write the outcome for each job to this file as JSON
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
 }
@@ -75,14 +78,14 @@ impl Import {
         let files: Files<Table> = read_files(&self.files, how)?;
         let names_executors = files.tables.iter().any(|(_, table, _)| *table == Table::Group);
         if !names_executors && options.node_group.is_none() && options.node_groups.is_empty() {
-            let problem = "is missing: no file has the names of the executors. Give xxl_job_group too, or one node group \
-                           for all";
+            let problem = "is required because no file contains the executor names; also pass xxl_job_group, or specify \
+                           one node group for all jobs";
             return Err(Failure::usage("--node-group", problem));
         }
         let plan = plan(&files.tables, &options, SystemClock.wall());
         if options.zone.name.is_none() && plan.has_cron() {
-            let problem = "is missing: there are cron jobs. Give the zone that the JVM of xxl-job-admin had \
-                           (-Duser.timezone, else its host's), such as Asia/Shanghai";
+            let problem = "is required because there are cron jobs; use the time zone of xxl-job-admin's JVM \
+                           (-Duser.timezone, or its host's zone), such as Asia/Shanghai";
             return Err(Failure::usage("--time-zone", problem));
         }
         let report = Report::new(XXL_JOB, plan, files.read_as, self.dry_run).with_warnings(files.warnings);

@@ -1,4 +1,4 @@
-//! `raftsman job bulk`: the same done to all jobs that match, in steps.
+//! `raftsman job bulk`: applies one action to all jobs that match a filter, in batches.
 
 use clap::ValueEnum;
 use serde_json::json;
@@ -14,19 +14,19 @@ use super::show::Filter;
 use crate::client::JobClient;
 use crate::wire::{Reason, pb};
 
-/// Jobs of one call: each call says how far it is.
+/// The number of ids per request. Progress is printed after each request.
 const STEP: usize = 1_000;
-/// Outcomes of runs that a bulk action leaves alone by design. They are listed but are no failure.
+/// The outcomes of runs that a bulk action skips by design. They are listed but do not count as failures.
 const SKIPPED: [&str; 3] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "JOB_IS_LIVE"];
 
-/// Do the same to all jobs that match
+/// Apply an action to all jobs that match a filter
 ///
-/// What matches is taken first, at most 100,000, and told with its number; what comes later is left alone. It goes on
-/// through a change of the leader. Rejected and skipped ids are listed. It exits 6 if any was
-/// rejected; skipping a run that was already retried or dismissed is no failure.
+/// The matching jobs are selected and counted first, up to 100,000. Jobs that match later are not
+/// affected. The command continues across leader changes, and lists the ids that were rejected or
+/// skipped. Exits 6 if any id was rejected; a skipped run does not count as a failure.
 ///
-/// `retry` skips runs that were already retried or dismissed. In a queue of runs, `delete` and `cancel` skip the runs of
-/// live periodic jobs and the finished runs of any live job.
+/// `retry` skips runs that were already retried or dismissed. When --queue selects runs, `delete` and
+/// `cancel` skip the runs of active periodic jobs and the finished runs of any active job.
 ///
 /// Examples:
 ///   raftsman job bulk retry --queue dead --ended-since 1h --dry-run
@@ -34,21 +34,21 @@ const SKIPPED: [&str; 3] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "JOB_IS_LIVE
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Bulk {
-    /// What to do to each: see the command of this name
+    /// Action to apply to each job; see the `job` subcommand of the same name
     #[arg(value_enum, ignore_case = true)]
     act: Act,
     #[command(flatten)]
     filter: Filter,
-    /// Every job there is: needed where no filter is given
+    /// Select all jobs; required if no filter is given
     #[arg(long)]
     all: bool,
-    /// Only list what it would be done to
+    /// List the affected ids without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     yes: bool,
-    /// Shown in the job log of each
+    /// Reason to record in each job's log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }
@@ -56,11 +56,11 @@ pub(super) struct Bulk {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Act {
     Cancel,
-    /// What executes
+    /// Stop running executions
     #[value(alias = "kill")]
     Terminate,
     Retry,
-    /// Dead runs
+    /// Dismiss dead runs
     Dismiss,
     Suspend,
     Resume,
@@ -86,7 +86,7 @@ impl From<Act> for pb::JobAct {
 
 impl Act {
     fn name(self) -> String {
-        self.to_possible_value().expect("each has a name").get_name().to_owned()
+        self.to_possible_value().expect("every action has a name").get_name().to_owned()
     }
 }
 
@@ -98,11 +98,11 @@ impl Bulk {
         if !spared.is_empty() {
             let (count, name) = (spared.len(), act.name());
             say(format_args!(
-                "skipping {count} runs of live jobs: to {name} those jobs, select them without --queue; \
+                "skipping {count} runs of active jobs: to {name} those jobs, select them without --queue; \
                  `raftsman job bulk dismiss` clears dead runs"
             ));
         }
-        // Deleting by a run removes its whole job, so the job is what the user must see.
+        // Deleting a run id removes the whole job, so the user is shown job ids.
         let shown = if act == Act::Delete { jobs_of(ids.clone()) } else { ids.clone() };
         if self.dry_run {
             let shown = if act == Act::Retry { retriable(&client, &ids).await? } else { shown };
@@ -111,7 +111,7 @@ impl Bulk {
             let rows: Vec<Row> = shown.iter().map(row).collect();
             let retried =
                 if act == Act::Retry { format!(", {} would be retried", shown.len()) } else { String::new() };
-            say(format_args!("{} match{retried}; nothing was done", ids.len()));
+            say(format_args!("{} match{retried}; dry run, nothing changed", ids.len()));
             return Ok(global.output().print(Shape::Many, &[column("ID")], &rows)?);
         }
         if ids.is_empty() {
@@ -120,35 +120,35 @@ impl Bulk {
         }
         if !self.yes {
             let sample = sample(&client, &shown).await?;
-            confirm(&format!("{} all {} that match: {sample}", act.name(), ids.len()), false)?;
+            confirm(&format!("{} all {} matches: {sample}", act.name(), ids.len()), false)?;
         }
         let refused = in_steps(&client, act, &ids, &self.reason).await?;
         let rows: Vec<Row> = refused.iter().map(refused_row).collect();
         global.output().print(Shape::Many, &REFUSED, &rows)?;
         match refused.iter().filter(|one| !SKIPPED.contains(&one.outcome.as_str())).count() {
             0 => Ok(()),
-            count => Err(Failure::Conflict(format!("{count} of {} were refused", ids.len()))),
+            count => Err(Failure::Conflict(format!("{count} of {} were rejected", ids.len()))),
         }
     }
 
-    /// Only what executes can be stopped, and only dead runs can be dismissed.
+    /// Builds the filter. Terminate is restricted to executing runs, and dismiss to dead runs.
     fn filter(&self) -> Result<pb::ListJobsRequest, Failure> {
         let mut filter = self.filter.clone().request()?;
         if filter == pb::ListJobsRequest::default() && !self.all {
-            return Err(Failure::usage("--all", "is missing: without a filter every job is meant"));
+            return Err(Failure::usage("--all", "is required without a filter, because the action would apply to every job"));
         }
         if self.act == Act::Terminate {
             match filter.queue() {
                 pb::Queue::Unspecified => filter.set_queue(pb::Queue::Executing),
                 pb::Queue::Executing => {}
-                _ => return Err(Failure::usage("--queue", "is not executing: nothing else can be stopped")),
+                _ => return Err(Failure::usage("--queue", "must be `executing`, because only executing runs can be terminated")),
             }
         }
         if self.act == Act::Dismiss {
             match filter.queue() {
                 pb::Queue::Unspecified => filter.set_queue(pb::Queue::Dead),
                 pb::Queue::Dead => {}
-                _ => return Err(Failure::usage("--queue", "is not dead: only dead runs can be dismissed")),
+                _ => return Err(Failure::usage("--queue", "must be `dead`, because only dead runs can be dismissed")),
             }
         }
         Ok(filter)
@@ -179,12 +179,12 @@ async fn in_steps(
         };
         refused.extend(response?.refused);
         asked += step.len();
-        say(format_args!("{}: {asked} of {}, {} refused", act.name(), ids.len(), refused.len()));
+        say(format_args!("{}: {asked} of {}, {} rejected", act.name(), ids.len(), refused.len()));
     }
     Ok(refused)
 }
 
-const REFUSED: [super::Column; 3] = [column("ID"), column("OUTCOME"), column("WHY")];
+const REFUSED: [super::Column; 3] = [column("ID"), column("OUTCOME"), column("MESSAGE")];
 
 fn refused_row(refused: &pb::RefusedAct) -> Row {
     let pb::RefusedAct { id, outcome, message } = refused;
@@ -209,7 +209,7 @@ mod tests {
 
     fn filter(line: &str) -> Result<pb::ListJobsRequest, String> {
         let line = Line::try_parse_from(std::iter::once("bulk").chain(line.split(' ')));
-        line.expect("it is right").bulk.filter().map_err(|failure| failure.message())
+        line.expect("the arguments parse").bulk.filter().map_err(|failure| failure.message())
     }
 
     #[test]

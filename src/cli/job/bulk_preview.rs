@@ -1,7 +1,7 @@
 //! Predicts which of the selected ids a bulk retry would run again, for `--dry-run`.
 //!
-//! It mirrors the server's checks with what the run history shows. It cannot see a retry of a periodic job from before
-//! feature level 7, which only the job log records.
+//! It mirrors the server's checks, using the run history. It cannot detect a retry of a periodic job from
+//! before feature level 7, which only the job log records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::super::output::say;
 use crate::client::{ClientError, JobClient};
 use crate::wire::{Reason, pb};
 
-/// Jobs whose history is read at a time, to hide the round trips.
+/// The number of job histories that are read concurrently, to hide the round trips.
 const IN_FLIGHT_MAX: usize = 32;
 /// Runs in one page: the most that the server searches for a job's last dead run.
 const PAGE_SIZE: i32 = 256;
@@ -58,7 +58,7 @@ pub(super) async fn retriable(client: &JobClient, ids: &[String]) -> Result<Vec<
     Ok(ids.iter().filter(|id| !skipped.contains(id.as_str())).cloned().collect())
 }
 
-/// Those of one job's ids that a retry would skip or reject.
+/// Returns the ids of one job that a retry would skip or reject, each with the reason.
 async fn skips<'a>(
     client: &JobClient,
     job: &str,
@@ -130,7 +130,7 @@ impl Skip {
         match self {
             Skip::Retried => "already retried",
             Skip::Dismissed => "dismissed",
-            Skip::Live => "the run or its one-shot job has not ended",
+            Skip::Live => "the run or its one-shot job is still active",
             Skip::NoDeadRun => "the job has no dead run",
             Skip::NotFound => "no longer exists",
         }

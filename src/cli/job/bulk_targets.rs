@@ -10,10 +10,10 @@ use crate::wire::pb;
 
 /// The most job ids that one filter may name.
 const FILTER_IDS_MAX: usize = 1_000;
-/// The targets that a confirmation names.
+/// The number of targets that the confirmation prompt names.
 const SHOWN_MAX: usize = 10;
 
-/// The ids to act on, and the selected runs that are left alone because their job is live.
+/// The ids to act on, and the selected runs that are skipped because their job is active.
 #[derive(Debug, Default)]
 pub(super) struct Targets {
     pub(super) ids: Vec<String>,
@@ -28,7 +28,7 @@ impl Targets {
     ) -> Result<Targets, Failure> {
         let selected = select(client, filter.clone()).await?;
         if selected.more {
-            say(format_args!("{} match and more: those that are left need another call", selected.ids.len()));
+            say(format_args!("only the first {} matches were selected; run the command again for the rest", selected.ids.len()));
         }
         let (ids, spared) = match act {
             pb::JobAct::Terminate | pb::JobAct::Dismiss => (selected.ids, Vec::new()),
@@ -65,7 +65,7 @@ pub(super) async fn sample(client: &JobClient, ids: &[String]) -> Result<String,
     })
 }
 
-/// Each job once, however many of its runs are among the ids.
+/// Returns the distinct job ids of a list of job and run ids.
 pub(super) fn jobs_of(ids: Vec<String>) -> Vec<String> {
     one_per_job(ids).iter().map(|id| job_of(id).to_owned()).collect()
 }
@@ -79,7 +79,8 @@ fn job_of(id: &str) -> &str {
     id.split_once('/').map_or(id, |(job, _)| job)
 }
 
-/// The jobs that have more to run than the selected runs: in a queue of finished runs all live jobs, else the periodic ones.
+/// Returns the jobs that have more to run than the selected runs. For a queue of finished runs these are all
+/// active jobs, and otherwise the active periodic ones.
 async fn live_jobs(
     client: &JobClient,
     ids: &[String],
