@@ -1,4 +1,4 @@
-//! `raftsman job bulk` acts on the runs that were selected, never on more.
+//! Tests that `raftsman job bulk` changes only the selected runs.
 
 use super::Dev;
 

@@ -1,4 +1,4 @@
-//! The same two rows as different tools write them.
+//! Tests importing the same two rows from the file formats of different database tools.
 
 use raftsman::import::{Dialect, How, Record, read};
 use raftsman::xxl_job::Table;

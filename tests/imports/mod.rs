@@ -1,4 +1,5 @@
-//! Imports read the files of database tools correctly, or fail and name the cause.
+//! Tests that an import either reads a file exported by a database tool correctly, or fails and reports the
+//! cause.
 
 mod files;
 
@@ -6,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Dev, nobody, raftsman, told};
 
+/// The exit code, error output and JSON report of an import command.
 struct Import {
     code: i32,
     stderr: String,

@@ -1,4 +1,5 @@
-//! Who shows what may do what: every call with every role, and what strangers hear.
+//! Tests authentication and authorization: every RPC with every role, and the responses to unauthenticated
+//! callers.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Suspend, resume, trigger and delete, through a real node.
+//! Tests suspending, resuming, triggering and deleting jobs on a real node.
 
 use raftsman::wire::pb;
 use raftsman::wire::pb::job_service_client::JobServiceClient;

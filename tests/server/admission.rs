@@ -1,4 +1,5 @@
-//! What the leader rejects before it proposes: full node groups, low disks and oversized backlogs.
+//! Tests admission control. The leader rejects a request before proposing it if a node group is full, disk
+//! space is low or the backlog is too large.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Alarms, told to real receivers: a webhook and a mail server on loopback.
+//! Tests alarm notifications against a real webhook and a real mail server on loopback.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use crate::probes::get;
 const PATIENCE: Duration = Duration::from_secs(120);
 const SECRET: &[u8] = b"s3cret";
 
-/// What a receiver got, in order; whoever waits for something is woken.
+/// The notifications that a receiver got, in order. A test can wait for new ones.
 #[derive(Clone)]
 struct Received<T>(watch::Sender<Vec<T>>);
 

@@ -1,4 +1,5 @@
-//! Makes any gRPC call by its name, with JSON for its messages, so that tests can walk the whole protocol.
+//! A test client that calls any gRPC method by name with JSON messages, so that tests can cover the whole
+//! protocol.
 
 use std::time::Duration;
 
@@ -125,7 +126,7 @@ impl Responses {
     }
 }
 
-/// The codec for a call whose responses have this descriptor.
+/// The codec for an RPC whose responses have this descriptor.
 #[derive(Clone)]
 struct Dynamic(MessageDescriptor);
 

@@ -1,4 +1,5 @@
-//! Who changed what: by whichever JobTracker and protocol it was asked for, all of them have it with the caller's own address.
+//! Tests the audit log. Every JobTracker records each change with the original caller's address, regardless
+//! of which JobTracker and protocol received the request.
 
 use raftsman::machine::level;
 use raftsman::wire::pb;

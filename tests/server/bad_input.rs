@@ -1,4 +1,4 @@
-//! What is wrong gets a clear answer, and the node lives.
+//! Tests that invalid input gets a clear error and that the node keeps running.
 
 use raftsman::wire::pb;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

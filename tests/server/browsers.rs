@@ -1,4 +1,5 @@
-//! What a browser may do at a client port, with the heads that browsers send, and what answers where nothing is.
+//! Tests which browser requests the client port allows, using the headers that browsers send, and the
+//! response for unknown paths.
 
 use std::net::SocketAddr;
 

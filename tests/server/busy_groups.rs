@@ -1,4 +1,4 @@
-//! A full node group neither delays nor fails a JobClient's submits for other node groups.
+//! Tests that a full node group neither delays nor fails a JobClient's submits to other node groups.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Certificates over a cluster's life: validation, renewal, and nodes that join later.
+//! Tests certificate validation, certificate renewal, and the certificates of nodes that join a cluster
+//! later.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;

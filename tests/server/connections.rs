@@ -1,4 +1,4 @@
-//! The client port takes so many connections and none that says nothing.
+//! Tests that the client port limits the number of connections and closes connections that send no request.
 
 use std::time::Duration;
 

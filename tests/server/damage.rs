@@ -1,4 +1,5 @@
-//! A node with damaged files counts in no quorum until a leader has repaired it. `jst damage` tries random damage on processes.
+//! Tests that a node with corrupted files counts toward no quorum until a leader has repaired it.
+//! `jst damage` tests random corruption on real processes.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -23,7 +24,7 @@ use crate::probes::get;
 /// Several election timeouts: what must not happen would happen within it. A slow machine cannot fail such a check.
 const OBSERVED_FOR: Duration = Duration::from_secs(3);
 
-/// Nodes that restart at their addresses.
+/// A cluster whose nodes keep their addresses when they restart.
 struct Nodes {
     options: Vec<NodeOptions>,
     running: Vec<Option<JobTracker>>,

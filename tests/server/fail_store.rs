@@ -1,4 +1,5 @@
-//! Every JobTracker is away for a while: nothing that was promised is lost, nothing is done twice, and the order stays.
+//! Tests the FailStore while every JobTracker is temporarily unreachable. No accepted job is lost or run
+//! twice, and the order is preserved.
 
 use std::collections::BTreeMap;
 use std::path::Path;

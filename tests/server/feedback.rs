@@ -1,4 +1,5 @@
-//! Feedback through real nodes: kept while nobody listens, told after a failover, told again when a handler failed.
+//! Tests feedback on real nodes. Feedback is retained while no client listens, delivered after a failover,
+//! and redelivered after a handler fails.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -53,7 +54,8 @@ fn tracker(cluster: &Cluster, stop: &CancellationToken) -> tokio::task::JoinHand
     )
 }
 
-/// A JobClient that listens until it is stopped and says what it heard; what `fails` says of a run's attempt fails.
+/// A JobClient that listens for feedback until it is stopped and passes each item to the test. Its handler
+/// fails for the items that the `fails` predicate selects.
 struct Ear {
     heard: mpsc::UnboundedReceiver<Feedback>,
     stop: CancellationToken,

@@ -1,4 +1,5 @@
-//! The leader finds old runs on its disk by itself, and the log carries what it found.
+//! Tests retention cleanup. The leader scans its own disk for old runs and replicates the result of the scan
+//! through the log.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Doors between clients and JobTrackers that can be closed: to a client behind them every JobTracker is away.
+//! TCP proxies between clients and JobTrackers. A test closes them to make every JobTracker unreachable for
+//! the clients.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,7 +7,7 @@ use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// A place to connect to, which leads to one JobTracker while it is open.
+/// A TCP proxy that forwards connections to one JobTracker while it is open.
 pub(crate) struct Gate {
     pub(crate) address: SocketAddr,
     leads_to: watch::Sender<Option<SocketAddr>>,

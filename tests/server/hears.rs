@@ -1,5 +1,5 @@
-//! JobClients that ask for feedback have what is promised to those that listen: at any JobTracker, across a change of the leader, when
-//! answers are lost and when handlers fail.
+//! Tests that JobClients that long-poll for feedback get the same guarantees as those that use a stream: at
+//! any JobTracker, across a leader change, when responses are lost and when handlers fail.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::sdk::Agent;
 
 type Client = JobClientServiceClient<Channel>;
 
-/// A JobClient that asks one JobTracker after the other, until it is answered.
+/// A JobClient that polls for feedback. It tries each JobTracker in turn until one responds.
 struct Asker {
     clients: Vec<Client>,
     turn: usize,

@@ -1,4 +1,5 @@
-//! What operators hold back and change: paused node groups, drained TaskTrackers, slots, updates; also across a failover.
+//! Tests pausing node groups, draining TaskTrackers, changing their concurrency and updating jobs, including
+//! across a failover.
 
 use raftsman::wire::pb;
 use raftsman::wire::pb::node_service_client::NodeServiceClient;

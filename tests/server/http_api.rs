@@ -1,4 +1,4 @@
-//! The HTTP API as curl, scripts and browsers use it.
+//! Tests the HTTP API the way curl, scripts and browsers use it.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use crate::cluster::Cluster;
 use crate::jobs::RawTracker;
 
-/// An answer: its status, its head and its body.
+/// The status code, headers and body of an HTTP response.
 pub(crate) struct Answer {
     pub(crate) status: u16,
     pub(crate) head: String,

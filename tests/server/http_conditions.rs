@@ -1,4 +1,5 @@
-//! Read, change and write back over HTTP: `ETag`, `If-Match`, `Prefer: handling=strict`, and hints for unknown fields.
+//! Tests read-modify-write over HTTP: `ETag`, `If-Match`, `Prefer: handling=strict`, and suggestions for
+//! unknown fields.
 
 use std::net::SocketAddr;
 

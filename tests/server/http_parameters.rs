@@ -1,4 +1,4 @@
-//! Whatever `docs/openapi.json` offers as a parameter is taken.
+//! Tests that the HTTP API accepts every parameter value that `docs/openapi.json` documents.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,9 +9,10 @@ use tokio::io::AsyncReadExt;
 use crate::cluster::Cluster;
 use crate::http_api::{JSON, ask, get, open, post};
 
+/// The parsed OpenAPI document.
 struct Api(Value);
 
-/// A job, and the time when it came.
+/// An existing job and its submission time, for use as parameter values.
 struct Known {
     job: String,
     time: String,

@@ -1,7 +1,8 @@
-//! The http runner against a service that does all that services do: it closes idle connections, redirects, fails, is busy,
-//! hangs, and says too much. Every outcome is as docs/guides/tasktracker.md says, and no call is made twice.
+//! Tests the HTTP runner against a service that closes idle connections, redirects, fails, reports that it is
+//! busy, hangs and sends oversized responses. Every outcome must match docs/guides/tasktracker.md, and no
+//! request may be sent twice.
 //!
-//! A few jobs, unless RAFTSMAN_HTTP_JOBS says how many.
+//! The test runs only a few jobs by default. Set `RAFTSMAN_HTTP_JOBS` to change the number.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -27,7 +28,7 @@ const LARGE_BYTES: usize = 10 << 20;
 /// What the service does, by the first word of the task id.
 const WAYS: [&str; 7] = ["plain", "moved", "broken", "wrong", "busy", "hangs", "large"];
 
-/// How often each attempt at each job was called for.
+/// The number of requests that the service received for each job and attempt.
 type Calls = Arc<Mutex<BTreeMap<(String, String), u32>>>;
 
 async fn service() -> (String, Calls) {

@@ -1,4 +1,4 @@
-//! Which CAs `tasktracker run --runner http` trusts for its URL.
+//! Tests which CAs `tasktracker run --runner http` trusts when it connects to its URL.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! Streams of the HTTP API: Server-Sent Events, and how they go on.
+//! Tests the Server-Sent Events streams of the HTTP API and how a client resumes them.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use crate::cluster::Cluster;
 use crate::http_api::{get, job, open, post};
 
-/// The events of a stream, as they come.
+/// Reads the events of a stream as they arrive.
 struct Events {
     socket: TcpStream,
     text: String,

@@ -1,4 +1,5 @@
-//! Every request limit at its largest legal and smallest illegal value, and the memory that a rejection takes.
+//! Tests every request limit with its largest valid and smallest invalid value, and checks how much memory a
+//! rejection uses.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A job's way through a cluster, at the level of the protocol.
+//! Tests the lifecycle of a job in a cluster, using the gRPC protocol directly.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 /// A JobTracker ends a stream on which nothing came for three of its heartbeats.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
 
-/// A TaskTracker in the raw protocol.
+/// A TaskTracker that uses the session protocol directly, without the SDK.
 pub(crate) struct RawTracker {
     pub(crate) say: mpsc::Sender<pb::SessionRequest>,
     pub(crate) hear: Streaming<pb::SessionResponse>,

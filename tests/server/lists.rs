@@ -1,4 +1,4 @@
-//! Lists, counts, the history of nodes, and the job log searched and followed, over the wire.
+//! Tests listing and counting jobs, the node history, and searching and following the job log, all over gRPC.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -108,7 +108,7 @@ async fn the_history_of_nodes_shows_who_came_and_went_and_a_group_in_use_is_not_
     cluster.stop().await;
 }
 
-/// How often each line of a run was told, by type.
+/// The number of times that each job log entry was delivered, by task id, entry type and text.
 type Told = BTreeMap<(String, i32, String), u32>;
 
 fn tell(told: &mut Told, entries: &[pb::JobLogEntry]) {

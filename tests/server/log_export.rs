@@ -1,4 +1,4 @@
-//! The log as each node applied it: the same entries, replies and digests everywhere.
+//! Tests that every node exports the same applied log entries, replies and digests.
 
 use raftsman::wire::pb;
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;

@@ -1,4 +1,4 @@
-//! LTS's HTTP commands on the client port.
+//! Tests the LTS-compatible HTTP commands on the client port.
 
 use std::net::SocketAddr;
 

@@ -1,6 +1,7 @@
-//! Real nodes in one process, on loopback, spoken to as any client would.
+//! Integration tests that start real nodes on loopback, mostly in the test process, and call them as any
+//! client would.
 //!
-//! One binary for all of them: each binary that names openraft costs a minute to build.
+//! All of these tests share one binary, because each binary that uses openraft takes a minute to build.
 
 mod access;
 mod acts;

@@ -1,4 +1,5 @@
-//! Changes of the cluster, as an operator asks for them.
+//! Tests the cluster changes that an operator can request: initialisation, membership, leadership transfer
+//! and limits.
 
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::wire::pb::leadership_service_client::LeadershipServiceClient;

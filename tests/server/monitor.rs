@@ -1,4 +1,4 @@
-//! Series, queues and processes, as a client sees them.
+//! Tests the monitoring API from a client's point of view: time series, queues and process statistics.
 
 use std::time::Duration;
 

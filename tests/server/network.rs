@@ -1,4 +1,5 @@
-//! Clusters whose network is not a plain LAN: tunnels, distant peers, and members that stop or are cloned.
+//! Tests clusters whose network is not a plain LAN: tunnels, high-latency peers, and members that stop or are
+//! cloned.
 
 use std::net::SocketAddr;
 use std::process::Command;

@@ -1,4 +1,5 @@
-//! What changes something is done once, though it comes again: at another JobTracker, or while it is under way.
+//! Tests that an administrative change is applied only once, even if the request is retried at another
+//! JobTracker or while it is still in flight.
 
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::wire::pb::node_service_client::NodeServiceClient;

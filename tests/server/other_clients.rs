@@ -1,4 +1,5 @@
-//! What clients that are not this repository's rely on: gRPC's usual limits, and the reason when they say something wrong.
+//! Tests the behaviour that third-party clients rely on: messages fit gRPC's default limits, and an invalid
+//! request gets an error that gives the reason.
 
 use raftsman::wire::json::PROTOCOL;
 use raftsman::wire::pb::job_client_service_client::JobClientServiceClient;

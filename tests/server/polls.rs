@@ -1,4 +1,5 @@
-//! TaskTrackers that poll have what a session promises: at any JobTracker, across a change of the leader, and when answers are lost.
+//! Tests that polling TaskTrackers get the same guarantees as those with a session stream: at any JobTracker,
+//! across a leader change, and when responses are lost.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::jobs::job;
 
 type Client = TaskTrackerServiceClient<Channel>;
 
-/// A TaskTracker that asks one JobTracker after the other, and each call until it is answered.
+/// A polling TaskTracker. It retries each request at each JobTracker in turn until one responds.
 struct Poller {
     clients: Vec<Client>,
     turn: usize,

@@ -1,4 +1,4 @@
-//! Health and metrics on the client port.
+//! Tests the health checks and metrics on the client port.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The binary as a child process, for tests that need its own memory, environment or signals.
+//! Runs the binary as a child process, for tests that measure its memory, set its environment or send it
+//! signals.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
@@ -22,7 +23,7 @@ pub(crate) fn raftsman() -> Command {
     command
 }
 
-/// A child that is killed when the test ends.
+/// A child process that is killed when the test ends.
 pub(crate) struct Process(pub(crate) Child);
 
 impl Drop for Process {

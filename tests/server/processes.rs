@@ -19,7 +19,7 @@ pub(crate) struct Processes {
     running: BTreeMap<String, Child>,
 }
 
-/// A JobTracker's name, addresses and further flags.
+/// A JobTracker's name, addresses and additional flags.
 #[derive(Clone)]
 pub(crate) struct Node {
     pub(crate) name: String,

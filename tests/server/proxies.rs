@@ -1,4 +1,5 @@
-//! Requests through a reverse proxy on the same host: never local, and attributed to their client if the proxy is trusted.
+//! Tests requests that arrive through a reverse proxy on the same host. They never count as local, and they
+//! are attributed to the original client if the proxy is trusted.
 
 use raftsman::jobtracker::NodeOptions;
 

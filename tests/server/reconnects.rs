@@ -1,4 +1,5 @@
-//! A TaskTracker backs off while a JobTracker welcomes it with a lower term than it has seen.
+//! Tests that a TaskTracker keeps backing off while a JobTracker welcomes it with a lower term than it has
+//! already seen.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -23,7 +24,7 @@ impl Payload for Noop {
     const KIND: &'static str = "noop";
 }
 
-/// Announces the leader at this address.
+/// A mock service that announces the leader at this address.
 struct Leadership(String);
 
 #[tonic::async_trait]
@@ -38,7 +39,8 @@ impl LeadershipService for Leadership {
     }
 }
 
-/// Welcomes the first stream in term 5 and all later ones in term 1, like a cluster that was recreated.
+/// A mock service that welcomes the first stream in term 5 and all later ones in term 1, like a cluster that
+/// was recreated.
 struct Recreated {
     is_first: AtomicBool,
     opened: mpsc::UnboundedSender<Instant>,

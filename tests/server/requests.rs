@@ -1,4 +1,5 @@
-//! Requests that come again.
+//! Tests that a retried submit returns the original result, and that a different request with the same
+//! request id is rejected.
 
 use raftsman::wire::{Fault, Reason, pb};
 

@@ -1,4 +1,5 @@
-//! The SDK against real nodes: typed jobs, outcomes, cancels, and a leader that leaves in the middle.
+//! Tests the Rust SDK against real nodes: typed jobs, outcomes, cancellation, and a leader that stops while
+//! jobs run.
 
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ impl Payload for Double {
     const KIND: &'static str = "double";
 }
 
+/// A job that fails its first `failures` attempts and then succeeds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Stubborn {
     failures: u32,
@@ -30,6 +32,7 @@ impl Payload for Stubborn {
     const KIND: &'static str = "stubborn";
 }
 
+/// A job that runs until it is cancelled.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Forever {}
 
@@ -51,6 +54,7 @@ async fn forever(ctx: JobContext, _job: Forever) -> JobResult<()> {
     Err(JobError::Cancelled.into())
 }
 
+/// A TaskTracker that is built with the SDK and runs in a background task.
 pub(crate) struct Agent {
     stop: CancellationToken,
     task: tokio::task::JoinHandle<()>,

@@ -1,4 +1,4 @@
-//! What is secret reaches whoever runs the job, each time, and is in no answer.
+//! Tests that secret parameters reach the TaskTracker on every execution and appear in no other response.
 
 use raftsman::wire::pb;
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;

@@ -1,4 +1,4 @@
-//! The same is done to many jobs: to those that were taken, once each, whoever leads.
+//! Tests that a bulk operation is applied exactly once to each selected job, even if the leader changes.
 
 use futures_util::future::join_all;
 use raftsman::wire::pb::selection_service_client::SelectionServiceClient;

@@ -1,4 +1,4 @@
-//! Session streams that are overtaken, not read, or break.
+//! Tests session streams that are superseded by a newer stream, are not read, or break.
 
 use std::time::Duration;
 

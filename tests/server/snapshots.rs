@@ -1,4 +1,4 @@
-//! What a cluster had lives on in another one: from a saved snapshot, and from one node's disk.
+//! Tests restoring a cluster's state into a new cluster, both from a saved snapshot and from one node's disk.
 
 use std::io::Write as _;
 use std::path::Path;

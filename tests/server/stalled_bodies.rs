@@ -1,4 +1,4 @@
-//! Request bodies that stall time out, and do not keep other clients out until then.
+//! Tests that stalled request bodies time out and do not block other clients in the meantime.
 
 use std::net::SocketAddr;
 use std::time::Duration;

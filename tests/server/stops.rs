@@ -1,4 +1,4 @@
-//! Nodes that stop half-way, and what others find then.
+//! Tests nodes that stop in the middle of an operation, and the state that callers see afterwards.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! TLS and tokens are turned on over a running cluster, one JobTracker after the other, and no job notices. What is refused then
-//! leaves nothing behind.
+//! Tests enabling TLS and tokens on a running cluster with a rolling restart, without affecting any job.
+//! Requests that are rejected afterwards have no side effects.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -21,10 +21,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::sdk::Double;
 
-/// Three processes, each with a certificate for the address that it has.
+/// Three JobTracker processes, each with a certificate for its own address.
 struct Nodes {
     home: TempDir,
-    /// Of clients and of peers.
+    /// The client port and the peer port of each node.
     ports: [[u16; 2]; 3],
     processes: [Option<Child>; 3],
 }

@@ -1,4 +1,5 @@
-//! Authorization over time: open calls end with their token, and operators are warned before a token expires.
+//! Tests that open calls end when their token expires or is revoked, and that operators are warned before a
+//! token expires.
 
 use std::process::{Output, Stdio};
 use std::time::Duration;
@@ -76,7 +77,8 @@ fn every_call_is_either_short_or_tested_with_a_token_that_ends() {
     }
 }
 
-/// Reads an open call to its end, and returns all that it delivered, followed by its error.
+/// A future that reads an open call to its end and returns everything that the call delivered, followed by
+/// its error.
 type Rest = BoxFuture<'static, String>;
 
 /// `None` if the token has expired already.

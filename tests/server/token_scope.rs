@@ -1,4 +1,4 @@
-//! Authorization over objects: no call reads or changes anything outside its token's scope, directly or indirectly.
+//! Tests that no RPC reads or changes anything outside its token's scope, directly or indirectly.
 
 use raftsman::domain::Kind;
 use raftsman::machine::level::NEWEST;
@@ -24,14 +24,15 @@ const HIDDEN: Option<Reason> = Some(Reason::JobNotFound);
 /// The call succeeds, and leaves out or ignores the objects outside the scope.
 const FILTERED: Option<Reason> = None;
 
-/// A call, its request, and the error that it must get.
+/// An RPC name, its request, and the expected error reason.
 type Case = (&'static str, Value, Option<Reason>);
 
 /// A cluster with jobs inside and outside the scope of one token. The scope always includes the group `trade` and the kind `own`.
 struct World {
     cluster: Cluster,
     admin: Api,
-    /// An admin's token with a scope, so that no call fails for lack of a right. It calls a follower if there is one.
+    /// A client with a scoped admin token, so that no call fails for lack of a permission. It calls a
+    /// follower if there is one.
     user: Api,
     /// The node group and kind of the jobs outside the scope.
     group: &'static str,

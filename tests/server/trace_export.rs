@@ -1,4 +1,5 @@
-//! The OTLP exporter follows the specification: its variables, which failures it retries, and a flush at shutdown.
+//! Tests that the OTLP exporter follows the specification: its environment variables, which failures it
+//! retries, and the flush at shutdown.
 
 use std::io::Read as _;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Runs as an OpenTelemetry receiver is told of them.
+//! Tests the traces that an OpenTelemetry collector receives for runs.
 
 use std::time::Duration;
 

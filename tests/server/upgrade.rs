@@ -1,4 +1,5 @@
-//! The feature level: where a cluster begins, what raises it, and what it switches on.
+//! Tests the feature level: its initial value in a new cluster, how it is raised, and which features it
+//! enables.
 
 use raftsman::machine::level::NEWEST;
 use raftsman::wire::pb;

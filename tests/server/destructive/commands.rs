@@ -1,4 +1,4 @@
-//! The commands that change the cluster itself, a data directory or a FailStore.
+//! Tests the destructive commands that change the cluster itself, a data directory or a FailStore.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

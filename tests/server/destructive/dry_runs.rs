@@ -1,4 +1,4 @@
-//! The dry run of a bulk retry lists exactly the runs that the real command retries.
+//! Tests that the dry run of a bulk retry lists exactly the runs that the real command retries.
 
 use raftsman::wire::pb;
 use serde_json::json;

@@ -1,4 +1,5 @@
-//! An import adds only the jobs of its files and revives none, and its dry run predicts the result.
+//! Tests that an import adds only the jobs in its files, that it restarts no finished job, and that its dry
+//! run predicts the result.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;

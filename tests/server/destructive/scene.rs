@@ -1,4 +1,5 @@
-//! A cluster with jobs in known states, and a snapshot of every object that an operation could damage.
+//! A test fixture: a cluster with jobs in known states, and a snapshot of every object that an operation
+//! could damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,9 +13,11 @@ use crate::access::http;
 use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, message};
 
-/// Objects by name: `task` is a job, `task/0` its first run, and others carry their type, such as `token ci`.
+/// Objects by name. `task` is a job and `task/0` is its first run. Other names start with the object's type,
+/// such as `token ci`.
 pub(super) type Snapshot = BTreeMap<String, Value>;
 
+/// A cluster with jobs in known states, together with a TaskTracker and an HTTP client.
 pub(super) struct Scene {
     pub(super) cluster: Cluster,
     pub(super) tracker: RawTracker,
