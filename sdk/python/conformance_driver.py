@@ -1,4 +1,8 @@
-"""Does with the SDK what lines on stdin say, and tells on stdout what it did: `sdk/conformance/README.md` has the words."""
+"""The conformance driver.
+
+It runs commands from stdin with the SDK and reports the results on stdout; `sdk/conformance/README.md` describes the
+protocol.
+"""
 
 from __future__ import annotations
 
@@ -17,36 +21,36 @@ sys.path.insert(0, str(Path(__file__).parent / "src"))
 
 from raftsman import Failed, Feedback, Job, JobClient, JobContext, JobHandle, Later, RaftsmanError, TaskTracker  # noqa: E402
 
-printing = threading.Lock()
-told_to_end = threading.Event()
-#: Lines for functions and handlers that are under way, by execution or run.
-waiting: dict[str, queue.SimpleQueue[dict[str, Any]]] = {}
+stdout_lock = threading.Lock()
+has_drained = threading.Event()
+#: Command queues for running job functions and feedback handlers, by execution id or run id.
+inboxes: dict[str, queue.SimpleQueue[dict[str, Any]]] = {}
 trackers: queue.SimpleQueue[dict[str, Any] | None] = queue.SimpleQueue()
 client_options: dict[str, Any] = {}
 
 
-def say(**told: Any) -> None:
-    """One line."""
-    with printing:
-        sys.stdout.write(json.dumps(told, ensure_ascii=False) + "\n")
+def emit(**fields: Any) -> None:
+    """Writes one JSON line to stdout."""
+    with stdout_lock:
+        sys.stdout.write(json.dumps(fields, ensure_ascii=False) + "\n")
         sys.stdout.flush()
 
 
-def seconds(span: str | None, default: float) -> float:
-    """Of a span such as `250ms` or `5s`."""
-    if not span:
+def seconds(duration: str | None, default: float) -> float:
+    """Converts a duration such as `250ms` or `5s` to seconds."""
+    if not duration:
         return default
-    return float(span[:-2]) / 1000 if span.endswith("ms") else float(span[:-1])
+    return float(duration[:-2]) / 1000 if duration.endswith("ms") else float(duration[:-1])
 
 
 def error(failure: RaftsmanError) -> dict[str, Any]:
-    """An exception as the suite reads it."""
-    told = {"reason": failure.reason, "retryable": failure.retryable, "maybe_done": failure.maybe_done}
-    return {**told, "message": str(failure), "fields": list(failure.fields)}
+    """Converts an exception to the suite's error format."""
+    fields = {"reason": failure.reason, "retryable": failure.retryable, "maybe_done": failure.maybe_done}
+    return {**fields, "message": str(failure), "fields": list(failure.fields)}
 
 
 def job(line: dict[str, Any]) -> Job:
-    """A job of the suite as one of the SDK."""
+    """Converts a job from the suite's format to an SDK `Job`."""
     options = {name: value for name, value in line.items() if name not in ("kind", "payload_base64", "feedback_group")}
     if "feedback_group" in line:
         options["feedback"] = line["feedback_group"]
@@ -54,37 +58,37 @@ def job(line: dict[str, Any]) -> Job:
 
 
 def submitted(handle: JobHandle | RaftsmanError) -> dict[str, Any]:
-    """The answer to one submit."""
+    """Returns the response for one submitted job."""
     if isinstance(handle, RaftsmanError):
         return {"error": error(handle)}
     return {"job_id": handle.id, "outcome": handle.outcome}
 
 
 def submit(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
-    """One job."""
-    one = job(line["job"])
-    return submitted(client.submit(one.kind, one.payload, **one.options))
+    """Submits one job."""
+    spec = job(line["job"])
+    return submitted(client.submit(spec.kind, spec.payload, **spec.options))
 
 
 def submit_many(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
-    """Several in one call."""
-    return {"jobs": [submitted(one) for one in client.submit_many([job(one) for one in line["jobs"]])]}
+    """Submits a batch of jobs."""
+    return {"jobs": [submitted(item) for item in client.submit_many([job(item) for item in line["jobs"]])]}
 
 
 def result(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
-    """How a job ended."""
-    ended = client.job(line["job_id"]).wait(seconds(line.get("timeout"), 30))
-    told: dict[str, Any] = {"state": ended.state, "result_base64": base64.b64encode(ended.result_bytes).decode()}
-    return {**told, "failure": ended.error} if ended.error else told
+    """Waits for a job and returns its result."""
+    job_result = client.job(line["job_id"]).wait(seconds(line.get("timeout"), 30))
+    fields: dict[str, Any] = {"state": job_result.state, "result_base64": base64.b64encode(job_result.result_bytes).decode()}
+    return {**fields, "failure": job_result.error} if job_result.error else fields
 
 
 def cancel(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
-    """What a cancel achieved."""
+    """Cancels a job and returns the outcome."""
     return {"outcome": client.job(line["job_id"]).cancel(line.get("reason", ""))}
 
 
 def terminate(client: JobClient, line: dict[str, Any]) -> dict[str, Any]:
-    """The same of one run."""
+    """Terminates a run and returns the outcome."""
     return {"outcome": client.job(line["job_id"]).terminate(line.get("reason", ""), run_id=line.get("run_id"))}
 
 
@@ -98,114 +102,114 @@ CALLS: dict[str, Callable[[JobClient, dict[str, Any]], dict[str, Any]]] = {
 
 
 def call(line: dict[str, Any]) -> None:
-    """Answers a call."""
-    patience = seconds(line.get("timeout") if line["do"] != "result" else None, 30)
-    client = JobClient(patience=patience, **client_options)
+    """Runs a client command and writes its response."""
+    request_timeout = seconds(line.get("timeout") if line["do"] != "result" else None, 30)
+    client = JobClient(request_timeout=request_timeout, **client_options)
     try:
-        say(answer=line["call"], **CALLS[line["do"]](client, line))
+        emit(answer=line["call"], **CALLS[line["do"]](client, line))
     except RaftsmanError as failure:
-        say(answer=line["call"], error=error(failure))
+        emit(answer=line["call"], error=error(failure))
     finally:
         client.close()
 
 
-def hear(feedback: Feedback) -> None:
-    """A handler that ends as it is told."""
-    orders = waiting[feedback.run_id] = queue.SimpleQueue()
+def handle_feedback(feedback: Feedback) -> None:
+    """A feedback handler that succeeds or fails as the suite commands."""
+    inbox = inboxes[feedback.run_id] = queue.SimpleQueue()
     encoded = base64.b64encode(feedback.result_bytes).decode()
     run = {"run_id": feedback.run_id, "success": feedback.success, "attempt": feedback.attempt}
-    say(event="feedback", **run, result_base64=encoded)
-    order = orders.get()
-    if order["do"] == "handler_fails":
-        raise RuntimeError(order.get("error", ""))
+    emit(event="feedback", **run, result_base64=encoded)
+    command = inbox.get()
+    if command["do"] == "handler_fails":
+        raise RuntimeError(command.get("error", ""))
 
 
 def work(ctx: JobContext) -> bytes | None:
-    """A job's function that does as it is told, also when it was asked to stop."""
+    """A job function that follows the suite's commands, even after it has been asked to stop."""
     execution = str(ctx.fencing_token)
-    orders = waiting[execution] = queue.SimpleQueue()
-    about = {"run_id": ctx.run_id, "task_id": ctx.task_id, "kind": ctx.kind, "params": ctx.params, "attempt": ctx.attempt}
+    inbox = inboxes[execution] = queue.SimpleQueue()
+    details = {"run_id": ctx.run_id, "task_id": ctx.task_id, "kind": ctx.kind, "params": ctx.params, "attempt": ctx.attempt}
     payload = base64.b64encode(ctx.payload).decode()
-    say(event="began", execution=execution, fencing_token=execution, payload_base64=payload, **about)
-    asked = False
+    emit(event="began", execution=execution, fencing_token=execution, payload_base64=payload, **details)
+    stop_reported = False
     while True:
-        if ctx.cancelled and not asked:
-            asked = True
-            say(event="asked_to_stop", execution=execution, reason=ctx.stop_reason)
+        if ctx.cancelled and not stop_reported:
+            stop_reported = True
+            emit(event="asked_to_stop", execution=execution, reason=ctx.stop_reason)
         try:
-            order = orders.get(timeout=0.02)
+            command = inbox.get(timeout=0.02)
         except queue.Empty:
             continue
-        if order["do"] == "log":
-            ctx.log(order.get("level", "INFO"), order["text"])
-        elif order["do"] == "progress":
-            ctx.progress(order["percent"] / 100)
+        if command["do"] == "log":
+            ctx.log(command.get("level", "INFO"), command["text"])
+        elif command["do"] == "progress":
+            ctx.progress(command["percent"] / 100)
         else:
-            say(event="returned", execution=execution)
-            return end(order)
+            emit(event="returned", execution=execution)
+            return finish(command)
 
 
-def end(order: dict[str, Any]) -> bytes | None:
-    """Returns or raises what stands for an action."""
-    why = order.get("error", "")
-    action = "EXECUTE_EXCEPTION" if order["do"] == "throw" else order.get("action", "EXECUTE_SUCCESS")
+def finish(command: dict[str, Any]) -> bytes | None:
+    """Returns or raises to produce the outcome that the command specifies."""
+    message = command.get("error", "")
+    action = "EXECUTE_EXCEPTION" if command["do"] == "throw" else command.get("action", "EXECUTE_SUCCESS")
     if action == "EXECUTE_SUCCESS":
-        return base64.b64decode(order.get("result_base64", ""))
+        return base64.b64decode(command.get("result_base64", ""))
     if action == "EXECUTE_FAILED":
-        raise Failed(why)
+        raise Failed(message)
     if action == "EXECUTE_LATER":
-        raise Later(why, after=order.get("retry_after"))
-    raise RuntimeError(why)
+        raise Later(message, after=command.get("retry_after"))
+    raise RuntimeError(message)
 
 
-def track(line: dict[str, Any]) -> None:
-    """Runs a TaskTracker until it has left."""
-    names = {"identity": "identity", "slots": "slots", "results_dir": "results_dir"}
-    options = {ours: line[theirs] for theirs, ours in names.items() if theirs in line}
+def run_tracker(line: dict[str, Any]) -> None:
+    """Runs a TaskTracker until it shuts down."""
+    names = {"identity": "identity", "slots": "concurrency", "results_dir": "results_dir"}
+    options = {option: line[field] for field, option in names.items() if field in line}
     tracker = TaskTracker(line["node_group"], drain_timeout=seconds(line.get("drain_timeout"), 25), **options)
     for kind in line.get("kinds") or [None]:
         tracker.job(kind, interrupt=False)(work)
 
-    def tell_ready() -> None:
+    def report_ready() -> None:
         tracker.wait_until_ready()
-        say(event="ready")
+        emit(event="ready")
 
-    threading.Thread(target=tell_ready, daemon=True).start()
+    threading.Thread(target=report_ready, daemon=True).start()
     try:
         tracker.run()
     except RaftsmanError as failure:
-        say(event="left", error=error(failure))
+        emit(event="left", error=error(failure))
         return
-    say(event="left")
-    told_to_end.set()
+    emit(event="left")
+    has_drained.set()
 
 
-def obey() -> None:
-    """Reads stdin to its end, which is the end of all."""
+def read_commands() -> None:
+    """Dispatches commands from stdin, and exits the process when stdin closes."""
     listeners = []
     for text in sys.stdin:
         line = json.loads(text)
         if line["do"] == "client":
             client_options.update({name: line[name] for name in ("identity",) if name in line})
         elif line["do"] == "listen":
-            listeners.append(JobClient(**client_options).listen(line["group"], hear))
+            listeners.append(JobClient(**client_options).listen(line["group"], handle_feedback))
         elif line["do"] == "tasktracker":
             trackers.put(line)
         elif line["do"] in CALLS:
             threading.Thread(target=call, args=(line,), daemon=True).start()
         else:
-            waiting[line.get("execution") or line["run_id"]].put(line)
+            inboxes[line.get("execution") or line["run_id"]].put(line)
     os._exit(0)
 
 
 def main() -> None:
-    """The main thread has the signals, so it runs the TaskTrackers."""
+    """Runs the TaskTrackers on the main thread, because only that thread receives signals."""
 
     signal.signal(signal.SIGTERM, lambda *_: trackers.put(None))
-    threading.Thread(target=obey, daemon=True).start()
+    threading.Thread(target=read_commands, daemon=True).start()
     while line := trackers.get():
-        track(line)
-        if told_to_end.is_set():
+        run_tracker(line)
+        if has_drained.is_set():
             return
 
 

@@ -1,3 +1,3 @@
-"""The fixture of the package, which is not installed here."""
+"""Loads the SDK's pytest plugin explicitly, because the package is not installed for these tests."""
 
 pytest_plugins = ["raftsman.pytest_plugin"]

@@ -1,4 +1,4 @@
-"""A JobTracker that says what a test wants, and writes down what it was asked. It listens on loopback alone."""
+"""A mock JobTracker that returns scripted responses and records requests. It listens only on the loopback interface."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Callable
 
-#: Hangs up without an answer.
+#: A response value that makes the mock close the connection without responding.
 HANG_UP: Any = "hang up"
-PATIENCE = 20
+TIMEOUT = 20
 
 
-class Asked:
-    """One call: its path, its body and its headers."""
+class Request:
+    """A recorded HTTP request."""
 
     def __init__(self, path: str, body: Any, headers: Any) -> None:
         self.path, self.body, self.headers = path, body, headers
@@ -25,14 +25,14 @@ class Asked:
         return f"{self.path} {self.body}"
 
 
-Answer = Callable[[Asked], Any]
+Responder = Callable[[Request], Any]
 
 
 class JobTracker:
-    """`answer` gives a dict, `(status, dict)`, `(status, dict, headers)` or HANG_UP."""
+    """A mock server. `respond` returns a dict, `(status, dict)`, `(status, dict, headers)` or HANG_UP."""
 
-    def __init__(self, answer: Answer) -> None:
-        self.asked: queue.SimpleQueue[Asked] = queue.SimpleQueue()
+    def __init__(self, respond: Responder) -> None:
+        self.requests: queue.SimpleQueue[Request] = queue.SimpleQueue()
         tracker = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -41,14 +41,14 @@ class JobTracker:
             def do_POST(self) -> None:
                 length = int(self.headers.get("content-length") or 0)
                 body = json.loads(self.rfile.read(length)) if length else None
-                asked = Asked(self.path, body, self.headers)
-                tracker.asked.put(asked)
-                told = answer(asked)
-                if told is HANG_UP:
+                request = Request(self.path, body, self.headers)
+                tracker.requests.put(request)
+                response = respond(request)
+                if response is HANG_UP:
                     self.close_connection = True
                     return
-                status, value, headers = (told if isinstance(told, tuple) else (200, told)) + (
-                    ({},) if not _has_headers(told) else ()
+                status, value, headers = (response if isinstance(response, tuple) else (200, response)) + (
+                    ({},) if not _has_headers(response) else ()
                 )
                 data = json.dumps(value).encode()
                 self.send_response(status)
@@ -66,22 +66,22 @@ class JobTracker:
         self.server.daemon_threads = True
         self.address = f"127.0.0.1:{self.server.server_port}"
 
-    def next(self, path: str = "") -> Asked:
-        """The next call to a path."""
+    def next(self, path: str = "") -> Request:
+        """Returns the next request whose path starts with `path`."""
         while True:
-            asked = self.asked.get(timeout=PATIENCE)
-            if asked.path.startswith(path):
-                return asked
+            request = self.requests.get(timeout=TIMEOUT)
+            if request.path.startswith(path):
+                return request
 
 
-def _has_headers(told: Any) -> bool:
-    return isinstance(told, tuple) and len(told) == 3
+def _has_headers(response: Any) -> bool:
+    return isinstance(response, tuple) and len(response) == 3
 
 
 @contextmanager
-def jobtracker(answer: Answer) -> Iterator[JobTracker]:
-    """One that listens until the end of the block."""
-    tracker = JobTracker(answer)
+def jobtracker(respond: Responder) -> Iterator[JobTracker]:
+    """Runs a mock JobTracker for the duration of the block."""
+    tracker = JobTracker(respond)
     thread = threading.Thread(target=tracker.server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True)
     thread.start()
     try:
@@ -91,17 +91,17 @@ def jobtracker(answer: Answer) -> Iterator[JobTracker]:
         tracker.server.server_close()
 
 
-def refusal(reason: str, message: str = "no", **fields: str) -> dict[str, Any]:
-    """The body of an error."""
+def error_body(reason: str, message: str = "no", **fields: str) -> dict[str, Any]:
+    """Returns the body of an API error response."""
     details: list[dict[str, Any]] = [{"@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": reason}]
     if fields:
-        wrong = [{"field": name, "description": problem} for name, problem in fields.items()]
-        details.append({"@type": "type.googleapis.com/google.rpc.BadRequest", "field_violations": wrong})
+        violations = [{"field": name, "description": problem} for name, problem in fields.items()]
+        details.append({"@type": "type.googleapis.com/google.rpc.BadRequest", "field_violations": violations})
     return {"error": {"message": message, "details": details}}
 
 
 class Leader:
-    """A cluster as a TaskTracker sees it: `push` gives it jobs, and what it says is written down."""
+    """Simulates the cluster for a TaskTracker. It dispatches the jobs given to `push` and records all reports."""
 
     def __init__(self, stop_working_after: str = "7s") -> None:
         self.changed = threading.Condition()
@@ -112,42 +112,42 @@ class Leader:
         self.returned: list[tuple[str, str]] = []
         self.lines: list[dict[str, Any]] = []
         self.progress: list[dict[str, Any]] = []
-        #: What is answered before anything else, by path.
-        self.before: dict[str, list[Any]] = {}
-        self.is_silent = False
+        #: Responses that are returned before the normal ones, by route.
+        self.scripted: dict[str, list[Any]] = {}
+        self.is_unreachable = False
         self.limits: dict[str, Any] = {}
-        self._after = stop_working_after
+        self._stop_working_after = stop_working_after
 
-    def push(self, execution: int, kind: str = "k", payload: Any = "", **more: Any) -> None:
-        """Gives it a job, again and again until it names it."""
+    def push(self, execution: int, kind: str = "k", payload: Any = "", **fields: Any) -> None:
+        """Dispatches a job in every poll response until the TaskTracker lists or returns it."""
         with self.changed:
-            job = {"execution": str(execution), "run_id": f"{execution}.0/0", "kind": kind, "payload": payload, **more}
+            job = {"execution": str(execution), "run_id": f"{execution}.0/0", "kind": kind, "payload": payload, **fields}
             self.jobs[str(execution)] = job
             self.changed.notify_all()
 
     def stop(self, execution: int, reason: str) -> None:
-        """Tells it to stop one."""
+        """Asks the TaskTracker to stop an execution."""
         with self.changed:
             self.stops[str(execution)] = reason
             self.changed.notify_all()
 
-    def wait(self, shows: Callable[[], Any]) -> Any:
-        """Waits for something that it said."""
+    def wait(self, condition: Callable[[], Any]) -> Any:
+        """Waits until `condition` returns a true value, and returns that value."""
         with self.changed:
-            assert self.changed.wait_for(shows, PATIENCE), "it was never said"
-            return shows()
+            assert self.changed.wait_for(condition, TIMEOUT), "timed out waiting for the TaskTracker"
+            return condition()
 
-    def answer(self, asked: Asked) -> Any:
-        """As the API does."""
-        call = asked.path.rpartition("/")[2]
+    def respond(self, request: Request) -> Any:
+        """Handles a request like the real API."""
+        call = request.path.rpartition("/")[2]
         with self.changed:
-            if self.is_silent:
+            if self.is_unreachable:
                 return HANG_UP
-            if self.before.get(call):
-                return self.before[call].pop(0)
-            told = getattr(self, f"_{call}")(asked.body)
+            if self.scripted.get(call):
+                return self.scripted[call].pop(0)
+            response = getattr(self, f"_{call}")(request.body)
             self.changed.notify_all()
-            return told
+            return response
 
     def _poll(self, poll: dict[str, Any]) -> Any:
         self.polls.append(poll)
@@ -155,22 +155,31 @@ class Leader:
         for execution in [*poll["running"], *poll["owed"]]:
             self.jobs.pop(execution, None)
         if not poll["leave"]:
-            self.changed.wait_for(lambda: self.jobs or self.stops or self.is_silent, 0.1)
-        stop = [{"execution": one, "reason": why, "grace": "100ms"} for one, why in self.stops.items() if one in poll["running"]]
-        return {"stop_working_after": self._after, "jobs": list(self.jobs.values()), "stop": stop, "limits": self.limits}
+            self.changed.wait_for(lambda: self.jobs or self.stops or self.is_unreachable, 0.1)
+        stop = [
+            {"execution": execution, "reason": reason, "grace": "100ms"}
+            for execution, reason in self.stops.items()
+            if execution in poll["running"]
+        ]
+        return {
+            "stop_working_after": self._stop_working_after,
+            "jobs": list(self.jobs.values()),
+            "stop": stop,
+            "limits": self.limits,
+        }
 
     def _report(self, report: dict[str, Any]) -> Any:
         self.progress += report["progress"]
-        for of in report["logs"]:
-            self.lines += [{"execution": of["execution"], **line} for line in of["lines"]]
-        return {"logs": [{"execution": of["execution"], "up_to": str(of["lines"][-1]["number"])} for of in report["logs"]]}
+        for log in report["logs"]:
+            self.lines += [{"execution": log["execution"], **line} for line in log["lines"]]
+        return {"logs": [{"execution": log["execution"], "up_to": str(log["lines"][-1]["number"])} for log in report["logs"]]}
 
     def _complete(self, complete: dict[str, Any]) -> Any:
         self.results += complete["results"]
-        return {"answers": [{"execution": one["execution"], "outcome": "ACCEPTED"} for one in complete["results"]]}
+        return {"answers": [{"execution": item["execution"], "outcome": "ACCEPTED"} for item in complete["results"]]}
 
-    def _return(self, back: dict[str, Any]) -> Any:
-        self.returned += [(execution, back["reason"]) for execution in back["executions"]]
-        for execution in back["executions"]:
+    def _return(self, request: dict[str, Any]) -> Any:
+        self.returned += [(execution, request["reason"]) for execution in request["executions"]]
+        for execution in request["executions"]:
             self.jobs.pop(execution, None)
         return {}

@@ -1,4 +1,4 @@
-"""How calls are repeated, and what their errors say; against JobTrackers that break what they can."""
+"""Tests the client's retries and errors against mock JobTrackers that inject failures."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from jobtracker import HANG_UP, Asked, jobtracker, refusal
+from jobtracker import HANG_UP, Request, error_body, jobtracker
 from raftsman import (
     Access,
     AsyncJobClient,
@@ -21,11 +21,11 @@ from raftsman import (
     JobClient,
     JobFailed,
     NotAllowed,
-    NotDone,
+    NotApplied,
     NotFinished,
     OutcomeUnknown,
     RaftsmanError,
-    Refused,
+    Rejected,
     TaskTracker,
 )
 from raftsman import _access as access
@@ -33,22 +33,22 @@ from raftsman import _access as access
 ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1}
 
 
-def test_a_submit_is_repeated_with_its_key_at_the_next_jobtracker() -> None:
-    asked: list[Asked] = []
+def test_submit_is_retried_on_the_next_jobtracker_with_the_same_key() -> None:
+    requests: list[Request] = []
 
-    def breaks(call: Asked) -> Any:
-        asked.append(call)
-        return HANG_UP if len(asked) == 1 else (503, refusal("OUTCOME_UNKNOWN"))
+    def failing(call: Request) -> Any:
+        requests.append(call)
+        return HANG_UP if len(requests) == 1 else (503, error_body("OUTCOME_UNKNOWN"))
 
-    def answers(call: Asked) -> Any:
-        asked.append(call)
-        return ACCEPTED if len(asked) > 3 else (429, refusal("BUSY"), {"retry-after": "0"})
+    def recovering(call: Request) -> Any:
+        requests.append(call)
+        return ACCEPTED if len(requests) > 3 else (429, error_body("BUSY"), {"retry-after": "0"})
 
-    with jobtracker(breaks) as first, jobtracker(answers) as second:
+    with jobtracker(failing) as first, jobtracker(recovering) as second:
         job = JobClient(f"{first.address}, http://{second.address}/").submit("订单", {"id": 7}, task_id="t")
-    assert (job.id, job.outcome, len(asked)) == ("42.0", "ACCEPTED", 4)
-    assert len({call.headers["idempotency-key"] for call in asked}) == 1
-    assert asked[0].body == {
+    assert (job.id, job.outcome, len(requests)) == ("42.0", "ACCEPTED", 4)
+    assert len({call.headers["idempotency-key"] for call in requests}) == 1
+    assert requests[0].body == {
         "kind": "订单",
         "node_group": "default",
         "task_id": "t",
@@ -58,48 +58,50 @@ def test_a_submit_is_repeated_with_its_key_at_the_next_jobtracker() -> None:
 
 
 @pytest.mark.parametrize(
-    ("told", "kind", "maybe_done", "says"),
+    ("response", "kind", "maybe_done", "message"),
     [
-        (HANG_UP, OutcomeUnknown, True, "it is not known whether it was done"),
-        ((503, refusal("NO_LEADER"), {"x-raftsman-outcome": "not-applied"}), NotDone, False, "nothing was done"),
-        ((400, refusal("INVALID_ARGUMENT", "bad", task_id="is empty")), Refused, False, "bad"),
-        ((401, refusal("UNAUTHENTICATED")), NotAllowed, False, "RAFTSMAN_TOKEN_FILE"),
-        ((409, refusal("JOB_EXISTS", "live job 4.0 has this task id")), Conflict, False, "on_conflict='REPLACE'"),
-        ((200, ["no", "object"]), RaftsmanError, True, "no answer of the API"),
-        ((418, ["tea"]), Refused, False, "status 418"),
+        (HANG_UP, OutcomeUnknown, True, "request outcome unknown"),
+        ((503, error_body("NO_LEADER"), {"x-raftsman-outcome": "not-applied"}), NotApplied, False, "request not applied"),
+        ((400, error_body("INVALID_ARGUMENT", "bad", task_id="is empty")), Rejected, False, "bad"),
+        ((401, error_body("UNAUTHENTICATED")), NotAllowed, False, "RAFTSMAN_TOKEN_FILE"),
+        ((409, error_body("JOB_EXISTS", "live job 4.0 has this task id")), Conflict, False, "on_conflict='REPLACE'"),
+        ((200, ["no", "object"]), RaftsmanError, True, "unexpected response"),
+        ((418, ["tea"]), Rejected, False, "status 418"),
     ],
 )
-def test_errors_say_what_can_be_done_next(told: Any, kind: type[RaftsmanError], maybe_done: bool, says: str) -> None:
-    with jobtracker(lambda _: told) as tracker, pytest.raises(kind, match=says) as failure:
-        JobClient(tracker.address, patience=0.3).submit("k")
+def test_failures_map_to_exception_types_with_hints(
+    response: Any, kind: type[RaftsmanError], maybe_done: bool, message: str
+) -> None:
+    with jobtracker(lambda _: response) as tracker, pytest.raises(kind, match=message) as failure:
+        JobClient(tracker.address, request_timeout=0.3).submit("k")
     assert failure.value.maybe_done is maybe_done
-    if kind is Refused and "bad" in says:
+    if kind is Rejected and "bad" in message:
         assert failure.value.fields == {"task_id": "is empty"}
 
 
-def test_nobody_there_is_said_in_time() -> None:
-    with pytest.raises(NotDone, match="check RAFTSMAN_ADDR") as failure:
-        JobClient("127.0.0.1:1", patience=0.3).submit("k")
+def test_unreachable_cluster_fails_after_the_request_timeout() -> None:
+    with pytest.raises(NotApplied, match="check RAFTSMAN_ADDR") as failure:
+        JobClient("127.0.0.1:1", request_timeout=0.3).submit("k")
     assert (failure.value.reason, failure.value.retryable) == ("NO_JOBTRACKER", True)
 
 
-def test_a_wait_goes_on_until_the_job_has_ended_or_its_time_is_up() -> None:
+def test_wait_polls_until_the_job_finishes_or_the_timeout_expires() -> None:
     ended = {"done": True, "state": "SUCCEEDED", "run": {"result": {"label": "顺丰"}}}
-    answers: list[Any] = [{"done": False, "state": "READY"}, HANG_UP, ended]
-    with jobtracker(lambda _: answers.pop(0)) as tracker:
+    responses: list[Any] = [{"done": False, "state": "READY"}, HANG_UP, ended]
+    with jobtracker(lambda _: responses.pop(0)) as tracker:
         assert JobClient(tracker.address).job("42.0").result() == {"label": "顺丰"}
     with (
         jobtracker(lambda _: {"done": False, "state": "READY"}) as tracker,
-        pytest.raises(NotFinished, match="READY and goes on"),
+        pytest.raises(NotFinished, match="state: READY"),
     ):
         JobClient(tracker.address).job("42.0").result(timeout=0.1)
     run = {"error": "no paper", "attempts": [{}, {}]}
     with jobtracker(lambda _: {"done": True, "state": "DEAD", "run": run}) as tracker, pytest.raises(JobFailed) as failure:
         JobClient(tracker.address).job("42.0").result()
-    assert str(failure.value) == "job 42.0 ended as DEAD, tried 2 times: no paper"
+    assert str(failure.value) == "job 42.0 ended as DEAD after 2 attempts: no paper"
 
 
-def test_options_travel_as_the_api_has_them() -> None:
+def test_options_are_encoded_as_api_fields() -> None:
     at = datetime(2031, 4, 5, 6, 7, 8, 9000, tzinfo=timezone(timedelta(hours=2)))
     tracker = TaskTracker("trade")
     ship = tracker.job("order.ship")(lambda: None)
@@ -129,22 +131,22 @@ def test_options_travel_as_the_api_has_them() -> None:
     assert (third["repeat"], third["misfire"]) == ({"interval": "500ms", "count": 3}, {"catch_up": 2})
     with pytest.raises(TypeError, match="did you mean 'max_retries'"):
         client.submit("k", max_retrys=3)  # type: ignore[call-arg]
-    with pytest.raises(Refused, match="one schedule"):
+    with pytest.raises(Rejected, match="one schedule"):
         client.submit("k", cron="@daily", delay=3)
-    with pytest.raises(Refused, match="is no job"):
+    with pytest.raises(Rejected, match="is not a job"):
         client.submit(print)
 
 
-def test_each_job_of_many_has_its_own_answer() -> None:
-    refused = {"outcome": "REFUSED", "refusal": {"reason": "JOB_EXISTS", "message": "live job 4.0 has this task id"}}
-    with jobtracker(lambda _: {"results": [ACCEPTED, refused]}) as tracker:
-        one, other = JobClient(tracker.address).submit_many([Job("k"), Job("k", task_id="t", on_conflict="REJECT")])
-    assert getattr(one, "id", None) == "42.0"
-    assert isinstance(other, Conflict)
+def test_each_job_of_a_batch_has_its_own_result() -> None:
+    rejected = {"outcome": "REFUSED", "refusal": {"reason": "JOB_EXISTS", "message": "live job 4.0 has this task id"}}
+    with jobtracker(lambda _: {"results": [ACCEPTED, rejected]}) as tracker:
+        first, second = JobClient(tracker.address).submit_many([Job("k"), Job("k", task_id="t", on_conflict="REJECT")])
+    assert getattr(first, "id", None) == "42.0"
+    assert isinstance(second, Conflict)
     assert JobClient().submit_many([]) == []
 
 
-def test_an_async_program_awaits_the_same_calls() -> None:
+def test_async_client_runs_calls_concurrently() -> None:
     ended = {"done": True, "state": "SUCCEEDED", "run": {"result": "7"}}
 
     async def program(address: str) -> list[Any]:
@@ -157,58 +159,58 @@ def test_an_async_program_awaits_the_same_calls() -> None:
 
 
 @pytest.mark.parametrize(
-    ("variables", "says"),
+    ("variables", "message"),
     [
-        ({"RAFTSMAN_ADDR": "n1"}, "no.*address such as|is not an address such as 127.0.0.1:5870"),
-        ({"RAFTSMAN_TLS": "yes"}, "give off, prefer or require"),
-        ({"RAFTSMAN_TLS": "off", "RAFTSMAN_ADDR": "https://n1:5870"}, "is off although an address begins with https://"),
-        ({"RAFTSMAN_CERT_FILE": "n1.pem"}, "give both files or none"),
+        ({"RAFTSMAN_ADDR": "n1"}, "invalid address 'n1'; use host:port"),
+        ({"RAFTSMAN_TLS": "yes"}, "use off, prefer or require"),
+        ({"RAFTSMAN_TLS": "off", "RAFTSMAN_ADDR": "https://n1:5870"}, "TLS is off but an address starts with https://"),
+        ({"RAFTSMAN_CERT_FILE": "n1.pem"}, "set both cert_file and key_file"),
         ({"RAFTSMAN_TOKEN_FILE": "/nowhere/token"}, "/nowhere/token"),
         ({"RAFTSMAN_CA_FILE": "/nowhere/ca.pem"}, "/nowhere/ca.pem"),
-        ({"RAFTSMAN_TOKEN": "two words"}, "characters that no token has"),
+        ({"RAFTSMAN_TOKEN": "two words"}, "contains invalid characters"),
     ],
 )
-def test_a_wrong_environment_is_told_before_anything_is_sent(
-    variables: dict[str, str], says: str, monkeypatch: pytest.MonkeyPatch
+def test_invalid_environment_is_rejected_before_any_request(
+    variables: dict[str, str], message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    with pytest.raises(Refused, match=says):
+    with pytest.raises(Rejected, match=message):
         JobClient()
 
 
-def test_a_token_is_shown_with_each_call_and_never_in_plain_text_beyond_this_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_token_is_sent_but_never_in_plain_text_to_a_remote_host(monkeypatch: pytest.MonkeyPatch) -> None:
     with jobtracker(lambda _: ACCEPTED) as tracker:
         JobClient(access=Access(tracker.address, token="secret\n")).submit("k")
         assert tracker.next().headers["authorization"] == "Bearer secret"
-        # As if it were elsewhere.
+        # Make the mock's address count as remote.
         monkeypatch.setattr(access, "_is_loopback", lambda _: False)
-        with pytest.raises(NotDone, match="a token is not sent to 127.0.0.1:.* in plain text: use TLS"):
+        with pytest.raises(NotApplied, match="cannot send a token to 127.0.0.1:.* in plain text; use TLS"):
             JobClient(access=Access(tracker.address, token="secret")).submit("k")
-        assert tracker.asked.empty()
+        assert tracker.requests.empty()
 
 
-def test_a_token_that_was_renewed_is_read_again(tmp_path: Path) -> None:
-    file, good = tmp_path / "token", ["first"]
+def test_rotated_token_is_read_again(tmp_path: Path) -> None:
+    file, valid = tmp_path / "token", ["first"]
     file.write_text("first\n")
 
-    def answer(asked: Asked) -> Any:
-        return ACCEPTED if asked.headers["authorization"] == f"Bearer {good[0]}" else (401, refusal("UNAUTHENTICATED"))
+    def respond(request: Request) -> Any:
+        return ACCEPTED if request.headers["authorization"] == f"Bearer {valid[0]}" else (401, error_body("UNAUTHENTICATED"))
 
-    with jobtracker(answer) as tracker:
+    with jobtracker(respond) as tracker:
         client = JobClient(access=Access(tracker.address, token_file=str(file)))
         client.submit("k")
-        good[0] = "second"
+        valid[0] = "second"
         file.write_text("second\n")
         assert client.submit("k").id == "42.0"
-        good[0] = "third"
+        valid[0] = "third"
         with pytest.raises(NotAllowed):
             client.submit("k")
 
 
 @pytest.fixture(scope="module")
 def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An authority and a certificate for this machine."""
+    """Creates a self-signed certificate for 127.0.0.1, which is also its own CA."""
     directory = tmp_path_factory.mktemp("tls")
     new = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2"]
     names = ["-subj", "/CN=raftsman", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", "key.pem", "-out", "cert.pem"]
@@ -216,7 +218,7 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
-def test_tls_is_spoken_with_whom_is_trusted(certificates: Path) -> None:
+def test_tls_requires_a_trusted_certificate(certificates: Path) -> None:
     cert = str(certificates / "cert.pem")
     with jobtracker(lambda _: ACCEPTED) as secure, jobtracker(lambda _: ACCEPTED) as plain:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -224,14 +226,14 @@ def test_tls_is_spoken_with_whom_is_trusted(certificates: Path) -> None:
         secure.server.socket = context.wrap_socket(secure.server.socket, server_side=True)
         client = JobClient(access=Access(secure.address, ca_file=cert, token="secret"))
         assert client.submit("k").id == client.submit("k").id == "42.0"
-        with pytest.raises(NotDone, match="is not trusted .*name its authority in RAFTSMAN_CA_FILE"):
+        with pytest.raises(NotApplied, match="is not trusted .*set RAFTSMAN_CA_FILE"):
             JobClient(f"https://{secure.address}").submit("k")
-        with pytest.raises(NotDone, match="it speaks none"):
+        with pytest.raises(NotApplied, match="does not use TLS"):
             JobClient(access=Access(plain.address, ca_file=cert)).submit("k")
         assert JobClient(access=Access(plain.address, ca_file=cert, tls="prefer")).submit("k").id == "42.0"
 
 
-def test_one_client_serves_many_threads() -> None:
+def test_client_is_thread_safe() -> None:
     with jobtracker(lambda _: ACCEPTED) as tracker:
         client, ids = JobClient(tracker.address), []
         threads = [threading.Thread(target=lambda: ids.append(client.submit("k").id)) for _ in range(50)]
@@ -245,10 +247,10 @@ def test_one_client_serves_many_threads() -> None:
 def test_a_submit_reports_an_unchanged_job() -> None:
     unchanged = {**ACCEPTED, "outcome": "REPLACED", "unchanged": True}
 
-    def answer(call: Asked) -> Any:
+    def respond(call: Request) -> Any:
         return {"results": [ACCEPTED, unchanged]} if call.path.endswith("batch") else unchanged
 
-    with jobtracker(answer) as server:
+    with jobtracker(respond) as server:
         client = JobClient(server.address)
         assert client.cron("k", "@daily").unchanged
         assert [getattr(job, "unchanged", None) for job in client.submit_many([Job("k"), Job("k")])] == [False, True]

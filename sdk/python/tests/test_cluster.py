@@ -1,4 +1,4 @@
-"""The whole of it against a real cluster."""
+"""End-to-end tests against a real cluster."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ from typing import Any
 
 import pytest
 
-from raftsman import Failed, Job, JobClient, JobContext, JobFailed, Later, NotFinished, NotFound, Refused, TaskTracker
+from raftsman import Failed, Job, JobClient, JobContext, JobFailed, Later, NotFinished, NotFound, Rejected, TaskTracker
 from raftsman.dev import DevCluster
 
 README = Path(__file__).parent.parent / "README.md"
-PATIENCE = 30
+TIMEOUT = 30
 
 
 @pytest.fixture
 def tracker(raftsman_cluster: DevCluster) -> Iterator[TaskTracker]:
-    tracker = TaskTracker("订单", slots=8)
+    tracker = TaskTracker("订单", concurrency=8)
 
     @tracker.job("echo")
     def echo(ctx: JobContext, payload: Any) -> Any:
@@ -48,7 +48,7 @@ def tracker(raftsman_cluster: DevCluster) -> Iterator[TaskTracker]:
 
     @tracker.job("waits")
     def waits(ctx: JobContext) -> None:
-        ctx.sleep(PATIENCE)
+        ctx.sleep(TIMEOUT)
 
     with tracker:
         yield tracker
@@ -59,7 +59,7 @@ def client(raftsman_cluster: DevCluster) -> JobClient:
     return raftsman_cluster.client(node_group="订单")
 
 
-def test_the_quick_start_has_ten_lines_and_works_in_an_empty_folder(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
+def test_quick_start_has_at_most_ten_lines_and_runs_in_an_empty_directory(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
     install, program = re.findall(r"```(?:sh|python)\n(.*?)```", README.read_text(encoding="utf-8"), re.DOTALL)[:2]
     lines = [line for line in (install + program).splitlines() if line.strip()]
     assert len(lines) <= 10
@@ -67,16 +67,16 @@ def test_the_quick_start_has_ten_lines_and_works_in_an_empty_folder(raftsman_clu
     path = os.pathsep.join(path for path in sys.path if path)
     environment = {**os.environ, "PYTHONPATH": path}
     ran = subprocess.run(
-        [sys.executable, "first.py"], check=False, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=PATIENCE
+        [sys.executable, "first.py"], check=False, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=TIMEOUT
     )
     assert (ran.stdout, ran.stderr, ran.returncode) == ("hello ann\n", "", 0)
 
 
-def test_what_the_readme_shows_works(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
+def test_readme_examples_work(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
     blocks = re.findall(r"```python\n(.*?)```", README.read_text(encoding="utf-8"), re.DOTALL)[1:3]
-    there = {"/var/lib/shop/results": str(tmp_path), "tracker.run()": "tracker.start()", ").run()": ")"}
-    for text, instead in there.items():
-        blocks = [block.replace(text, instead) for block in blocks]
+    replacements = {"/var/lib/shop/results": str(tmp_path), "tracker.run()": "tracker.start()", ").run()": ")"}
+    for text, replacement in replacements.items():
+        blocks = [block.replace(text, replacement) for block in blocks]
 
     class Printer:
         def is_ready(self) -> bool:
@@ -85,41 +85,41 @@ def test_what_the_readme_shows_works(raftsman_cluster: DevCluster, tmp_path: Pat
         def label(self, order: Any, fence: int) -> str:
             return f"label {order.order_id} {fence > 0}"
 
-    heard: queue.SimpleQueue[tuple[str, bool]] = queue.SimpleQueue()
-    names: dict[str, Any] = {"printer": Printer(), "book": lambda *told: heard.put(told)}
+    received: queue.SimpleQueue[tuple[str, bool]] = queue.SimpleQueue()
+    names: dict[str, Any] = {"printer": Printer(), "record": lambda *values: received.put(values)}
     exec("from dataclasses import dataclass\nfrom raftsman import *", names)
     for block in blocks:
         exec(block, names)
     assert names["label"] == "label 7 True"
-    assert heard.get(timeout=PATIENCE) == ("order-7", True)
+    assert received.get(timeout=TIMEOUT) == ("order-7", True)
     assert names["client"].task("nightly").info().state == "SUSPENDED"
     names["tracker"].stop()
 
 
-def test_values_lines_and_outcomes_come_back(tracker: TaskTracker, client: JobClient) -> None:
+def test_results_log_lines_and_outcomes_reach_the_client(tracker: TaskTracker, client: JobClient) -> None:
     order = {"id": 7, "carrier": "顺丰", "price": 1e-7}
     job = client.submit("echo", order, task_id="订单 7/a", params={"who": "安"})
-    assert job.result(PATIENCE) == order
-    said = [line.text for line in job.logs() if line.type == "BIZ"]
-    assert said == [f"回声 {order}"]
+    assert job.result(TIMEOUT) == order
+    lines = [line.text for line in job.logs() if line.type == "BIZ"]
+    assert lines == [f"回声 {order}"]
     assert client.task("订单 7/a").info().state == "SUCCEEDED"
     for payload in (b"\x00\xff", b'{"a": 1.10}', b""):
-        assert client.submit("bytes", payload).result(PATIENCE, returns=bytes) == payload
-    assert client.submit("third time", max_retries=2).result(PATIENCE) == 3
-    with pytest.raises(JobFailed, match="ended as FAILED, tried once: 没有纸"):
-        client.submit("fails", "没有纸").result(PATIENCE)
+        assert client.submit("bytes", payload).result(TIMEOUT, returns=bytes) == payload
+    assert client.submit("third time", max_retries=2).result(TIMEOUT) == 3
+    with pytest.raises(JobFailed, match="ended as FAILED after 1 attempt: 没有纸"):
+        client.submit("fails", "没有纸").result(TIMEOUT)
 
 
-def test_a_run_is_steered(tracker: TaskTracker, client: JobClient) -> None:
+def test_jobs_can_be_terminated_and_cancelled(tracker: TaskTracker, client: JobClient) -> None:
     job = client.submit("waits", task_id="w")
     assert client.submit("waits", task_id="w").outcome == "EXISTS"
-    with pytest.raises(NotFinished, match="ask again"):
+    with pytest.raises(NotFinished, match="wait again"):
         job.result(0.01)
     while job.info().state != "EXECUTING":
         pass
     assert job.terminate("太旧") == "REQUESTED"
     with pytest.raises(JobFailed, match="terminated: 太旧"):
-        job.result(PATIENCE)
+        job.result(TIMEOUT)
     other = client.submit("waits", delay="1h")
     assert other.cancel() == "CANCELLED"
     assert other.cancel() == "ALREADY_FINISHED"
@@ -127,12 +127,12 @@ def test_a_run_is_steered(tracker: TaskTracker, client: JobClient) -> None:
         client.job("99999.0").info()
 
 
-def test_a_cron_job_is_said_again_changed_held_and_run_by_hand(tracker: TaskTracker, client: JobClient) -> None:
+def test_cron_job_can_be_replaced_updated_suspended_and_triggered(tracker: TaskTracker, client: JobClient) -> None:
     job = client.cron("echo", "0 0 2 * * ?", "nightly", task_id="nightly", time_zone="Asia/Shanghai")
     again = client.cron("echo", "0 0 3 * * ?", "nightly", task_id="nightly", time_zone="Asia/Shanghai")
     assert (again, again.outcome, again.revision) == (job, "REPLACED", 2)
-    assert job.update(priority=5, time_zone="UTC", revision=1) == "REVISION_CONFLICT"
-    assert job.update(priority=5, time_zone="UTC", payload={"n": 1}, revision=2) == "UPDATED"
+    assert job.update(priority=5, time_zone="UTC", expected_revision=1) == "REVISION_CONFLICT"
+    assert job.update(priority=5, time_zone="UTC", payload={"n": 1}, expected_revision=2) == "UPDATED"
     spec = job.info().all["spec"]
     assert (spec["priority"], spec["payload"], spec["cron"]["time_zone"]) == (5, {"n": 1}, "UTC")
     assert spec["cron"]["expression"] == "0 0 3 * * ?"
@@ -142,16 +142,16 @@ def test_a_cron_job_is_said_again_changed_held_and_run_by_hand(tracker: TaskTrac
     assert job.cancel() in ("CANCELLED", "CANCEL_REQUESTED")
 
 
-def test_many_jobs_go_at_once(tracker: TaskTracker, client: JobClient) -> None:
+def test_batch_runs_valid_jobs_and_rejects_invalid_ones(tracker: TaskTracker, client: JobClient) -> None:
     jobs = [Job("echo", n) for n in range(300)]
-    told = client.submit_many([*jobs, Job("echo", cron="never")])
-    assert isinstance(told[-1], Refused)
-    assert told[-1].fields["cron.expression"]
-    assert [job.result(PATIENCE) for job in told[:-1] if not isinstance(job, Refused)] == list(range(300))
+    results = client.submit_many([*jobs, Job("echo", cron="never")])
+    assert isinstance(results[-1], Rejected)
+    assert results[-1].fields["cron.expression"]
+    assert [job.result(TIMEOUT) for job in results[:-1] if not isinstance(job, Rejected)] == list(range(300))
     assert sum(1 for _ in client.jobs(node_group="订单", states=["SUCCEEDED", "FAILED"])) >= 300
 
 
-def test_sigterm_lets_a_job_end(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
+def test_sigterm_lets_a_running_job_finish(raftsman_cluster: DevCluster, tmp_path: Path) -> None:
     program = """
 import sys
 from raftsman import TaskTracker
@@ -166,12 +166,12 @@ tracker.run()
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in sys.path if path)}
     pipes: Any = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen([sys.executable, "-c", program], env=environment, **pipes) as process:
-        late = threading.Timer(PATIENCE, process.kill)
-        late.start()
+        watchdog = threading.Timer(TIMEOUT, process.kill)
+        watchdog.start()
         job = raftsman_cluster.client(node_group="drains").submit("k")
         assert process.stdout and process.stdout.readline() == "begun\n"
         process.send_signal(signal.SIGTERM)
-        _, said = process.communicate("go on\n")
-        late.cancel()
-    assert (process.returncode, said) == (0, "")
-    assert job.result(PATIENCE) == "done"
+        _, stderr = process.communicate("go on\n")
+        watchdog.cancel()
+    assert (process.returncode, stderr) == (0, "")
+    assert job.result(TIMEOUT) == "done"

@@ -1,4 +1,4 @@
-"""The SDK inside a host: an asyncio server, multiprocessing, Django and pytest."""
+"""Tests the SDK inside host applications: an asyncio server, multiprocessing, Django and pytest."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from jobtracker import HANG_UP, PATIENCE, Asked, jobtracker
+from jobtracker import HANG_UP, TIMEOUT, Request, jobtracker
 from raftsman import AsyncJobClient, JobClient
 from raftsman.dev import DevCluster
 
@@ -32,7 +32,7 @@ async def terminate():
 
 
 def run(program: str, directory: Path) -> tuple[int, list[str]]:
-    """The exit status and the output of a program."""
+    """Runs a program and returns its exit status and output lines."""
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in sys.path if path)}
     command = [sys.executable, "-c", PRELUDE + textwrap.dedent(program)]
     ran = subprocess.run(command, check=False, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True, timeout=50)
@@ -126,19 +126,19 @@ def test_django_recovers_from_a_dropped_connection(raftsman_cluster: DevCluster,
 
 def test_a_cancelled_await_frees_its_thread(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftsman.aio._CALLS_MAX", 1)
-    monkeypatch.setattr("raftsman.client._HOLD", 10 * PATIENCE)
+    monkeypatch.setattr("raftsman.client._WAIT_POLL_TIMEOUT", 10 * TIMEOUT)
     release = threading.Event()
 
-    def hold(_: Asked) -> Any:
+    def hold(_: Request) -> Any:
         release.wait()
         return HANG_UP
 
     async def program() -> None:
-        async with AsyncJobClient(server.address, patience=10 * PATIENCE) as client:
+        async with AsyncJobClient(server.address, request_timeout=10 * TIMEOUT) as client:
             waiting = asyncio.create_task(client.job("1.0").result())
             await asyncio.to_thread(server.next)
             waiting.cancel()
-            assert await asyncio.wait_for(client.call(lambda: "free"), PATIENCE) == "free"
+            assert await asyncio.wait_for(client.call(lambda: "free"), TIMEOUT) == "free"
 
     with jobtracker(hold) as server:
         try:
@@ -153,7 +153,7 @@ def test_an_existing_client_uses_the_test_cluster(raftsman_cluster: DevCluster, 
         module_level, explicit = JobClient(), JobClient(real.address)
         with DevCluster() as cluster:
             job = module_level.submit("k", task_id="isolated")
-            assert real.asked.empty()
+            assert real.requests.empty()
             assert cluster.client().task("isolated").id == job.id
             assert explicit.submit("k").id == "real"
         assert module_level.submit("k").id == "real"

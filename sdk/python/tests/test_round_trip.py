@@ -1,4 +1,4 @@
-"""Property test: a value of any supported type reaches the job, and comes back as a result, equal to what was sent."""
+"""Property test: a value of any supported type is unchanged after a round trip as a payload and as a result."""
 
 import dataclasses
 import datetime
@@ -16,11 +16,11 @@ import pytest
 from pydantic.alias_generators import to_camel
 
 from raftsman import JobClient, TaskTracker
-from raftsman._values import exact, read, show, write_payload, write_result
+from raftsman._serialization import decode_field, encode_field, read, write_payload, write_result
 from raftsman.dev import DevCluster
 
 CASES = 600
-#: Strings that look like JSON, base64 or nothing.
+#: Strings that could be mistaken for JSON, base64 or an absent value.
 STRINGS = ["", "null", "7", "true", '"q"', "{}", "[1]", "aGk=", "abcd", " ", "订单", "a\nb"]
 
 #: A type, and a function that draws values of it.
@@ -34,7 +34,7 @@ class Carrier(enum.Enum):
 
 
 class Shapes:
-    """Draws random types. `seen` counts the cases that the test exists for."""
+    """Generates random types. `seen` counts the rare cases that the test must cover."""
 
     def __init__(self, seed: int) -> None:
         self.random = random.Random(seed)
@@ -43,7 +43,7 @@ class Shapes:
     def any(self, depth: int, in_model: bool = False) -> Shape:
         makers = [self.scalar, self.optional, self.list, self.dict, self.model, self.model]
         if not in_model:
-            makers += [self.tuple, self.dataclass, self.typed_dict, self.old_model]
+            makers += [self.tuple, self.dataclass, self.typed_dict, self.pydantic_v1_model]
         return self.random.choice(makers if depth else makers[:1])(depth - 1, in_model)
 
     def scalar(self, depth: int, in_model: bool) -> Shape:
@@ -82,8 +82,8 @@ class Shapes:
 
     def dataclass(self, depth: int, in_model: bool) -> Shape:
         kind, value = self.any(depth)
-        made = dataclasses.make_dataclass("Data", [("dry_run", kind)])
-        return made, lambda: made(value())
+        generated = dataclasses.make_dataclass("Data", [("dry_run", kind)])
+        return generated, lambda: generated(value())
 
     def typed_dict(self, depth: int, in_model: bool) -> Shape:
         kind, value = self.any(depth)
@@ -106,19 +106,19 @@ class Shapes:
         self.seen[style] += 1
         field, config = styles[style]
         fields: Any = {"dry_run": (kind, pydantic.Field(None, **field)), "other": (int, pydantic.Field(0, alias="_other"))}
-        made = pydantic.create_model("Model", __config__=config, **fields)
+        generated = pydantic.create_model("Model", __config__=config, **fields)
 
         def draw() -> Any:
-            instance = made.model_construct()
+            instance = generated.model_construct()
             instance.dry_run, instance.other = value(), 7
             return instance
 
-        return made, draw
+        return generated, draw
 
-    def old_model(self, depth: int, in_model: bool) -> Shape:
+    def pydantic_v1_model(self, depth: int, in_model: bool) -> Shape:
         self.seen["pydantic 1"] += 1
-        made = pydantic.v1.create_model("Old", dry_run=(bool, pydantic.v1.Field(False, alias="dryRun")))
-        return made, lambda: made(dryRun=True)
+        generated = pydantic.v1.create_model("Old", dry_run=(bool, pydantic.v1.Field(False, alias="dryRun")))
+        return generated, lambda: generated(dryRun=True)
 
 
 def test_values_of_random_types_round_trip() -> None:
@@ -129,8 +129,8 @@ def test_values_of_random_types_round_trip() -> None:
         kind, draw = shapes.any(3)
         for value in (draw(), draw(), draw()):
             data, media_type = write_payload(value)
-            assert read(exact(show("payload", data), "payload"), kind, media_type) == value, (kind, data)
-            if value != b"":  # A result has no media type, so no bytes and None look the same.
+            assert read(decode_field(encode_field("payload", data), "payload"), kind, media_type) == value, (kind, data)
+            if value != b"":  # A result has no media type, so empty bytes cannot be distinguished from None.
                 assert read(write_result(value), kind) == value, (kind, data)
     rare = ("alias", "alias is another field", "path", "pydantic 1", "optional bytes", "optional str")
     assert all(shapes.seen[case] for case in rare), shapes.seen
@@ -166,7 +166,7 @@ def test_aliases_survive_in_unions_root_models_and_dataclasses(value: Any) -> No
     assert read(write_payload(value)[0], type(value)) == value
 
 
-def test_the_wire_has_field_names_and_other_producers_may_use_aliases() -> None:
+def test_models_are_sent_by_field_name_and_can_be_read_by_alias() -> None:
     assert write_payload(Purge(dryRun=True))[0] == b'{"action":"purge","dry_run":true}'
     assert read(b'{"dryRun":true}', Purge).dry_run
     assert read(b'{"dryRun":true,"dry_run":false}', Purge).dry_run

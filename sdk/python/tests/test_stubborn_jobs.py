@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 import raftsman
-from jobtracker import PATIENCE, Leader, refusal
+from jobtracker import TIMEOUT, Leader, error_body
 from raftsman import JobContext, Later, Stopped
-from test_tasktracker import leader, result, tracker_of
+from test_tasktracker import leader, make_tracker, result
 
 __all__ = ["leader"]
 
@@ -28,7 +28,7 @@ def wait_for_polls(leader: Leader, count: int) -> None:
 
 
 def test_a_job_that_swallows_stopped_is_killed(leader: Leader) -> None:
-    tracker, caught = tracker_of(leader), []
+    tracker, caught = make_tracker(leader), []
 
     @tracker.job("k")
     def mail() -> None:
@@ -47,13 +47,13 @@ def test_a_job_that_swallows_stopped_is_killed(leader: Leader) -> None:
 
 
 def test_a_job_that_returns_late_from_c_still_receives_stopped_first(leader: Leader) -> None:
-    tracker, release, cleaned_up = tracker_of(leader), threading.Lock(), threading.Event()
+    tracker, release, cleaned_up = make_tracker(leader), threading.Lock(), threading.Event()
     release.acquire()
 
     @tracker.job("k")
     def work() -> None:
         try:
-            release.acquire(timeout=PATIENCE)
+            release.acquire(timeout=TIMEOUT)
             while True:
                 threading.Event().wait(0.01)
         except Stopped:
@@ -71,10 +71,10 @@ def test_a_job_that_returns_late_from_c_still_receives_stopped_first(leader: Lea
 
 
 def test_blocked_jobs_are_replaced_up_to_the_limit(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._session._LITTLE_TIME", 0.2)
+    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.2)
     leader.limits = {"terminate_grace": "10ms"}
-    tracker, release = tracker_of(leader, slots=1), threading.Semaphore(0)
-    tracker.job("hang")(lambda: release.acquire(timeout=3 * PATIENCE))
+    tracker, release = make_tracker(leader, concurrency=1), threading.Semaphore(0)
+    tracker.job("hang")(lambda: release.acquire(timeout=3 * TIMEOUT))
     tracker.job("ping")(lambda: "pong")
 
     def scenario() -> None:
@@ -89,7 +89,7 @@ def test_blocked_jobs_are_replaced_up_to_the_limit(leader: Leader, monkeypatch: 
         running = asyncio.create_task(tracker.run_async())
         await asyncio.to_thread(scenario)
         with pytest.raises(raftsman.TooManyBlockedJobs, match=r"2 jobs are blocked .*blocked_max = 1"):
-            await asyncio.wait_for(running, PATIENCE)
+            await asyncio.wait_for(running, TIMEOUT)
 
     try:
         asyncio.run(program())
@@ -102,8 +102,8 @@ def test_blocked_jobs_are_replaced_up_to_the_limit(leader: Leader, monkeypatch: 
 def test_a_blocked_slot_is_free_before_the_cluster_sends_other_work(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftsman._session._GRACES_UNTIL_FAILED", 10**6)
     leader.limits = {"terminate_grace": "10ms"}
-    tracker, release = tracker_of(leader, slots=1), threading.Semaphore(0)
-    tracker.job("hang")(lambda: release.acquire(timeout=3 * PATIENCE))
+    tracker, release = make_tracker(leader, concurrency=1), threading.Semaphore(0)
+    tracker.job("hang")(lambda: release.acquire(timeout=3 * TIMEOUT))
     tracker.job("ping")(lambda: "pong")
     with tracker:
         leader.push(1, "hang", run_timeout="10ms")
@@ -137,7 +137,7 @@ def test_an_invalid_exception_fails_the_attempt(leader: Leader, error: Exception
     async def awaited() -> None:
         raise error
 
-    tracker = tracker_of(leader)
+    tracker = make_tracker(leader)
     tracker.job("k")(awaited if is_async else plain)
     with tracker:
         leader.push(1)
@@ -149,11 +149,11 @@ def test_an_invalid_exception_fails_the_attempt(leader: Leader, error: Exception
 def test_a_delay_that_the_cluster_rejects_fails_the_attempt(leader: Leader) -> None:
     def reject_delays(complete: dict[str, Any]) -> Any:
         if "retry_after" in complete["results"][0]:
-            return 400, refusal("INVALID_ARGUMENT", "retry_after is not a duration")
+            return 400, error_body("INVALID_ARGUMENT", "retry_after is not a duration")
         return Leader._complete(leader, complete)
 
     leader._complete = reject_delays  # type: ignore[method-assign]
-    tracker = tracker_of(leader)
+    tracker = make_tracker(leader)
 
     @tracker.job("k")
     def work() -> None:
@@ -165,7 +165,7 @@ def test_a_delay_that_the_cluster_rejects_fails_the_attempt(leader: Leader) -> N
 
 
 def test_a_total_that_json_cannot_write_does_not_stop_reporting(leader: Leader) -> None:
-    tracker = tracker_of(leader)
+    tracker = make_tracker(leader)
 
     @tracker.job("k")
     def work(ctx: JobContext) -> None:

@@ -1,4 +1,4 @@
-"""The rules of docs/guides/tasktracker-over-http.md, against a JobTracker that breaks what it can."""
+"""Tests the rules of docs/guides/tasktracker-over-http.md against a mock JobTracker that injects failures."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from jobtracker import HANG_UP, Leader, jobtracker, refusal
+from jobtracker import HANG_UP, Leader, error_body, jobtracker
 from raftsman import Access, Conflict, Failed, JobContext, Later, NotAllowed, Stopped, TaskTracker, current_job
 
 
@@ -25,25 +25,25 @@ class Order:
 @pytest.fixture
 def leader() -> Iterator[Leader]:
     leader = Leader()
-    with jobtracker(leader.answer) as tracker:
+    with jobtracker(leader.respond) as tracker:
         leader.address = tracker.address  # type: ignore[attr-defined]
         yield leader
 
 
-def tracker_of(leader: Leader, **options: Any) -> TaskTracker:
+def make_tracker(leader: Leader, **options: Any) -> TaskTracker:
     return TaskTracker("trade", identity="w1", access=Access(leader.address), **options)  # type: ignore[attr-defined]
 
 
 def result(leader: Leader, execution: int) -> dict[str, Any]:
-    def told() -> Any:
-        return next((one for one in leader.results if one["execution"] == str(execution)), None)
+    def find_result() -> Any:
+        return next((item for item in leader.results if item["execution"] == str(execution)), None)
 
-    found: dict[str, Any] = leader.wait(told)
+    found: dict[str, Any] = leader.wait(find_result)
     return found
 
 
-def test_four_outcomes_and_values_by_their_types(leader: Leader) -> None:
-    tracker = tracker_of(leader)
+def test_all_four_outcomes_are_reported_and_payloads_are_decoded_by_type(leader: Leader) -> None:
+    tracker = make_tracker(leader)
 
     @tracker.job("ship")
     def ship(order: Order, ctx: JobContext) -> dict[str, Any]:
@@ -80,30 +80,30 @@ def test_four_outcomes_and_values_by_their_types(leader: Leader) -> None:
         leader.push(5, "ship", "half an order")
         assert result(leader, 5)["action"] == "EXECUTE_FAILED"
         assert (
-            result(leader, 5)["error"] == 'the payload cannot be read: it is no Order: it is "half an order", which is no Order'
+            result(leader, 5)["error"] == 'cannot decode the payload: invalid Order: the value is "half an order"; expected Order'
         )
 
 
-def test_an_execution_that_comes_again_begins_once_and_is_named_until_its_result_is_known(leader: Leader) -> None:
-    tracker, begun, go_on = tracker_of(leader), [], threading.Event()
+def test_redelivered_execution_starts_once_and_is_listed_until_acknowledged(leader: Leader) -> None:
+    tracker, started, proceed = make_tracker(leader), [], threading.Event()
 
     @tracker.job("k")
     def work() -> None:
-        begun.append(1)
-        go_on.wait(20)
+        started.append(1)
+        proceed.wait(20)
 
-    leader.before["complete"] = [HANG_UP, (503, refusal("NO_LEADER")), (429, refusal("BUSY"))]
+    leader.scripted["complete"] = [HANG_UP, (503, error_body("NO_LEADER")), (429, error_body("BUSY"))]
     with tracker:
         leader.push(1)
         leader.wait(lambda: any("1" in poll["running"] for poll in leader.polls))
         leader.push(1)
         leader.push(1)
-        go_on.set()
+        proceed.set()
         result(leader, 1)
         leader.push(1)
         leader.wait(lambda: any("1" in poll["owed"] for poll in leader.polls) or len(leader.polls) > 10)
         del leader.jobs["1"]
-    assert begun == [1]
+    assert started == [1]
     assert len(leader.results) == 1
     last = leader.polls[-1]
     assert (last["leave"], last["running"], last["owed"]) == (True, [], [])
@@ -112,24 +112,24 @@ def test_an_execution_that_comes_again_begins_once_and_is_named_until_its_result
     assert len({poll["start_number"] for poll in leader.polls}) == 1
 
 
-def test_a_repeated_poll_keeps_its_number(leader: Leader) -> None:
-    tracker = tracker_of(leader)
+def test_retried_poll_keeps_its_number(leader: Leader) -> None:
+    tracker = make_tracker(leader)
     tracker.job("k")(print)
     polls: list[dict[str, Any]] = []
 
-    def answer(asked: Any) -> Any:
-        polls.append(asked.body)
-        return HANG_UP if len(polls) < 4 else leader.answer(asked)
+    def respond(request: Any) -> Any:
+        polls.append(request.body)
+        return HANG_UP if len(polls) < 4 else leader.respond(request)
 
-    with jobtracker(answer) as unsteady:
-        tracker._access = Access(unsteady.address)
+    with jobtracker(respond) as flaky:
+        tracker._access = Access(flaky.address)
         with tracker:
             pass
     assert [poll["poll_number"] for poll in polls[:5]] == [1, 1, 1, 1, 2]
 
 
-def test_lines_are_numbered_and_repeated_until_they_are_acknowledged(leader: Leader) -> None:
-    tracker = tracker_of(leader)
+def test_log_lines_are_numbered_and_resent_until_acknowledged(leader: Leader) -> None:
+    tracker = make_tracker(leader)
 
     @tracker.job("k")
     def work(ctx: JobContext) -> None:
@@ -141,7 +141,7 @@ def test_lines_are_numbered_and_repeated_until_they_are_acknowledged(leader: Lea
         thread.join()
         assert current_job() is ctx
 
-    leader.before["report"] = [HANG_UP, (503, refusal("NO_LEADER"))]
+    leader.scripted["report"] = [HANG_UP, (503, error_body("NO_LEADER"))]
     with tracker:
         leader.push(1)
         result(leader, 1)
@@ -154,9 +154,9 @@ def test_lines_are_numbered_and_repeated_until_they_are_acknowledged(leader: Lea
     assert current_job() is None
 
 
-def test_what_is_cut_off_stops_and_is_given_back(leader: Leader) -> None:
-    leader._after = "300ms"
-    tracker, seen = tracker_of(leader), threading.Event()
+def test_lost_connection_stops_and_returns_running_executions(leader: Leader) -> None:
+    leader._stop_working_after = "300ms"
+    tracker, seen = make_tracker(leader), threading.Event()
 
     @tracker.job("k")
     def work(ctx: JobContext) -> None:
@@ -169,16 +169,16 @@ def test_what_is_cut_off_stops_and_is_given_back(leader: Leader) -> None:
     with tracker:
         leader.push(1)
         leader.wait(lambda: any("1" in poll["running"] for poll in leader.polls))
-        leader.is_silent = True
+        leader.is_unreachable = True
         assert seen.wait(20)
-        leader.is_silent = False
+        leader.is_unreachable = False
         leader.wait(lambda: leader.returned == [("1", "INTERRUPTED")])
     assert leader.results == []
 
 
 @pytest.mark.parametrize("kind", ["plain", "async", "deaf"])
-def test_a_job_is_asked_to_stop_and_then_made_to(leader: Leader, kind: str) -> None:
-    tracker = tracker_of(leader)
+def test_stop_request_escalates_until_the_job_ends(leader: Leader, kind: str) -> None:
+    tracker = make_tracker(leader)
 
     @tracker.job("plain")
     def plain(ctx: JobContext) -> str:
@@ -191,7 +191,7 @@ def test_a_job_is_asked_to_stop_and_then_made_to(leader: Leader, kind: str) -> N
         await asyncio.sleep(20)
 
     @tracker.job("deaf")
-    def deaf() -> None:
+    def ignores_stop() -> None:
         while True:
             threading.Event().wait(0.01)
 
@@ -199,52 +199,52 @@ def test_a_job_is_asked_to_stop_and_then_made_to(leader: Leader, kind: str) -> N
         leader.push(1, kind)
         leader.wait(lambda: any("1" in poll["running"] for poll in leader.polls))
         leader.stop(1, "too old")
-        told = result(leader, 1)
+        reported = result(leader, 1)
         leader.push(2, "plain", run_timeout="100ms")
         assert result(leader, 2)["result"] == '"ran longer than its run timeout"'
     if kind == "plain":
-        assert (told["action"], told["result"]) == ("EXECUTE_SUCCESS", '"terminated: too old"')
+        assert (reported["action"], reported["result"]) == ("EXECUTE_SUCCESS", '"terminated: too old"')
     else:
-        assert (told["action"], told["error"]) == ("EXECUTE_EXCEPTION", "terminated: too old")
+        assert (reported["action"], reported["error"]) == ("EXECUTE_EXCEPTION", "terminated: too old")
 
 
-def test_what_it_cannot_take_is_given_back(leader: Leader) -> None:
-    tracker, go_on = tracker_of(leader, slots=1), threading.Event()
-    tracker.job("k")(lambda: go_on.wait(20) and None)
+def test_execution_without_a_slot_or_a_function_is_returned(leader: Leader) -> None:
+    tracker, proceed = make_tracker(leader, concurrency=1), threading.Event()
+    tracker.job("k")(lambda: proceed.wait(20) and None)
     with tracker:
         leader.push(1)
         leader.wait(lambda: any("1" in poll["running"] for poll in leader.polls))
         leader.push(2)
         leader.push(3, "what?")
         leader.wait(lambda: sorted(leader.returned) == [("2", "NO_SLOT"), ("3", "UNKNOWN_KIND")])
-        go_on.set()
+        proceed.set()
 
 
-def test_a_result_that_is_refused_harms_no_other(leader: Leader) -> None:
-    tracker, together = tracker_of(leader), threading.Barrier(3)
+def test_rejected_result_does_not_affect_the_rest_of_its_batch(leader: Leader) -> None:
+    tracker, together = make_tracker(leader), threading.Barrier(3)
 
     @tracker.job("k")
     def work(payload: Any) -> Any:
         together.wait(20)
         return payload
 
-    def refuse_odd(complete: dict[str, Any]) -> Any:
-        if any(one.get("result") == '"odd"' for one in complete["results"]):
-            return 400, refusal("INVALID_ARGUMENT", "too odd")
+    def reject_odd(complete: dict[str, Any]) -> Any:
+        if any(item.get("result") == '"odd"' for item in complete["results"]):
+            return 400, error_body("INVALID_ARGUMENT", "too odd")
         return Leader._complete(leader, complete)
 
-    leader._complete = refuse_odd  # type: ignore[method-assign]
+    leader._complete = reject_odd  # type: ignore[method-assign]
     with tracker:
         for execution, payload in ((1, "odd"), (2, "even"), (3, "x" * 70_000)):
             leader.push(execution, payload=payload)
         assert result(leader, 2)["result"] == '"even"'
-        assert result(leader, 1)["error"] == "the cluster refused the result: too odd"
-        assert result(leader, 3)["error"] == "the result has 70002 bytes; at most 65536"
+        assert result(leader, 1)["error"] == "the cluster rejected the result: too odd"
+        assert result(leader, 3)["error"] == "the result is 70002 bytes, which exceeds the limit of 65536 bytes"
 
 
-def test_a_result_outlives_its_process_in_a_directory(leader: Leader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._session._LITTLE_TIME", 0.1)
-    first = tracker_of(leader, results_dir=tmp_path, drain_timeout=0.1)
+def test_result_in_results_dir_survives_a_restart(leader: Leader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.1)
+    first = make_tracker(leader, results_dir=tmp_path, drain_timeout=0.1)
     first.identity = None
 
     @first.job("k")
@@ -252,66 +252,64 @@ def test_a_result_outlives_its_process_in_a_directory(leader: Leader, tmp_path: 
         ctx.logger.info("shipped")
         return "done"
 
-    leader.before["complete"] = leader.before["report"] = [HANG_UP] * 1000
+    leader.scripted["complete"] = leader.scripted["report"] = [HANG_UP] * 1000
     first.start()
     leader.push(1)
     leader.wait(lambda: any("1" in poll["owed"] for poll in leader.polls))
     first.stop()
     assert leader.results == []
-    leader.before.clear()
-    second = tracker_of(leader, results_dir=tmp_path)
+    leader.scripted.clear()
+    second = make_tracker(leader, results_dir=tmp_path)
     second.identity = None
     second.job("k")(work)
     with second:
-        told = result(leader, 1)
-    assert (told["result"], told["resent"]) == ('"done"', True)
+        reported = result(leader, 1)
+    assert (reported["result"], reported["resent"]) == ('"done"', True)
     assert [line["text"] for line in leader.lines] == ["shipped"]
     assert second.identity == first.identity
     assert list(tmp_path.glob("*.json")) == []
 
 
-def test_one_directory_has_one_tasktracker(leader: Leader, tmp_path: Path) -> None:
-    first, second = (tracker_of(leader, results_dir=tmp_path) for _ in range(2))
+def test_results_dir_cannot_be_shared(leader: Leader, tmp_path: Path) -> None:
+    first, second = (make_tracker(leader, results_dir=tmp_path) for _ in range(2))
     first.job("k")(print)
     second.job("k")(print)
-    with first, pytest.raises(Exception, match="another live TaskTracker has"):
+    with first, pytest.raises(Exception, match="is locked by another TaskTracker"):
         second.run()
 
 
-def test_another_that_has_the_identity_is_waited_for_and_then_told(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    in_use = (409, refusal("IDENTITY_IN_USE", "another live TaskTracker has this identity"))
-    monkeypatch.setattr("raftsman._session._LITTLE_TIME", 0.01)
-    tracker = tracker_of(leader)
+def test_identity_in_use_is_retried_and_then_raised(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    in_use = (409, error_body("IDENTITY_IN_USE", "another live TaskTracker has this identity"))
+    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.01)
+    tracker = make_tracker(leader)
     tracker.job("k")(print)
-    leader.before["poll"] = [in_use] * 3
+    leader.scripted["poll"] = [in_use] * 3
     with tracker:
         pass
-    monkeypatch.setattr("raftsman._session._PREDECESSOR", 0.05)
-    leader.before["poll"] = [in_use] * 1000
-    with pytest.raises(Conflict, match="give each TaskTracker an identity of its own"):
+    monkeypatch.setattr("raftsman._session._IDENTITY_WAIT", 0.05)
+    leader.scripted["poll"] = [in_use] * 1000
+    with pytest.raises(Conflict, match="give each TaskTracker a unique identity"):
         tracker.run()
 
 
-def test_a_token_that_does_not_count_ends_the_start_and_later_is_waited_for(
-    leader: Leader, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("raftsman._session._LITTLE_TIME", 0.01)
-    monkeypatch.setattr("raftsman._teller._TOKEN_PAUSE", 0.01)
-    tracker, revoked = tracker_of(leader), (401, refusal("UNAUTHENTICATED"))
+def test_rejected_token_is_fatal_at_startup_and_retried_afterwards(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.01)
+    monkeypatch.setattr("raftsman._reporter._AUTH_RETRY_DELAY", 0.01)
+    tracker, revoked = make_tracker(leader), (401, error_body("UNAUTHENTICATED"))
     tracker.job("k")(lambda: "done")
     with tracker:
-        leader.before["poll"] = [revoked] * 3
-        leader.before["complete"] = [revoked] * 3
+        leader.scripted["poll"] = [revoked] * 3
+        leader.scripted["complete"] = [revoked] * 3
         leader.push(1)
         assert result(leader, 1)["result"] == '"done"'
-    leader.before["poll"] = [revoked]
+    leader.scripted["poll"] = [revoked]
     with pytest.raises(NotAllowed, match="RAFTSMAN_TOKEN_FILE"):
         tracker.run()
 
 
-def test_drain_lets_jobs_end_and_interrupts_what_takes_too_long(leader: Leader) -> None:
-    tracker, go_on = tracker_of(leader), threading.Event()
-    tracker.job("k")(lambda: str(go_on.wait(20)))
+def test_drain_waits_for_jobs_and_interrupts_them_after_the_timeout(leader: Leader) -> None:
+    tracker, proceed = make_tracker(leader), threading.Event()
+    tracker.job("k")(lambda: str(proceed.wait(20)))
 
     @tracker.job("long")
     def long(ctx: JobContext) -> None:
@@ -324,25 +322,25 @@ def test_drain_lets_jobs_end_and_interrupts_what_takes_too_long(leader: Leader) 
     stopping = threading.Thread(target=tracker.stop, args=[1.0])
     stopping.start()
     leader.wait(lambda: leader.polls[-1]["draining"])
-    go_on.set()
+    proceed.set()
     stopping.join(20)
-    assert [one["execution"] for one in leader.results] == ["1"]
+    assert [item["execution"] for item in leader.results] == ["1"]
     assert leader.returned == [("2", "INTERRUPTED")]
     assert leader.polls[-1]["leave"]
 
 
-def test_it_ends_although_nobody_hears_its_good_bye(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftsman._session._LITTLE_TIME", 0.1)
-    tracker = tracker_of(leader)
+def test_stop_returns_when_the_cluster_is_unreachable(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftsman._session._SHORT_GRACE", 0.1)
+    tracker = make_tracker(leader)
     tracker.job("k")(print)
     tracker.start()
-    leader.is_silent = True
+    leader.is_unreachable = True
     tracker.stop()
     assert not leader.polls[-1]["leave"]
 
 
-def test_what_runs_is_stopped_when_another_has_taken_its_name(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
-    tracker, stopped = tracker_of(leader), threading.Event()
+def test_running_jobs_stop_when_another_process_takes_the_identity(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    tracker, stopped = make_tracker(leader), threading.Event()
 
     @tracker.job("k")
     def work(ctx: JobContext) -> None:
@@ -354,13 +352,13 @@ def test_what_runs_is_stopped_when_another_has_taken_its_name(leader: Leader, mo
     tracker.start()
     leader.push(1)
     leader.wait(lambda: any("1" in poll["running"] for poll in leader.polls))
-    monkeypatch.setattr("raftsman._session._PREDECESSOR", 0)
-    leader.before["poll"] = [(409, refusal("IDENTITY_IN_USE"))] * 1000
+    monkeypatch.setattr("raftsman._session._IDENTITY_WAIT", 0)
+    leader.scripted["poll"] = [(409, error_body("IDENTITY_IN_USE"))] * 1000
     assert stopped.wait(20)
 
 
-def test_a_tasktracker_shares_a_loop_that_runs(leader: Leader) -> None:
-    tracker = tracker_of(leader)
+def test_run_async_shares_the_running_event_loop(leader: Leader) -> None:
+    tracker = make_tracker(leader)
 
     async def program() -> None:
         here = asyncio.get_running_loop()
@@ -371,19 +369,19 @@ def test_a_tasktracker_shares_a_loop_that_runs(leader: Leader) -> None:
 
         running = asyncio.create_task(tracker.run_async())
         leader.push(1)
-        told = await asyncio.to_thread(result, leader, 1)
+        reported = await asyncio.to_thread(result, leader, 1)
         running.cancel()
         with pytest.raises(asyncio.CancelledError):
             await running
-        assert told["result"] == "true"
+        assert reported["result"] == "true"
 
     asyncio.run(program())
     assert leader.polls[-1]["leave"]
 
 
-def test_functions_that_cannot_be_jobs_are_refused_at_once() -> None:
+def test_invalid_registrations_are_rejected_immediately() -> None:
     tracker = TaskTracker()
-    with pytest.raises(TypeError, match="has one and other, and a job has one payload"):
+    with pytest.raises(TypeError, match="has the payload parameters one and other"):
         tracker.job("k")(lambda one, other: None)
     with pytest.raises(TypeError, match="has no jobs"):
         tracker.run()

@@ -1,4 +1,4 @@
-"""Values come back as what they were."""
+"""Tests the encoding and decoding of payloads and results."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pydantic
 import pytest
 
 from raftsman import UnreadableValue
-from raftsman._values import exact, read, show, write_payload, write_result
+from raftsman._serialization import decode_field, encode_field, read, write_payload, write_result
 
 
 class Carrier(enum.Enum):
@@ -84,40 +84,43 @@ ORDER = Order(
         ({1, 2}, "set[int]"),
     ],
 )
-def test_values_come_back(value: Any, kind: Any) -> None:
+def test_values_round_trip(value: Any, kind: Any) -> None:
     kind = set if kind == "set[int]" else kind
     data, media_type = write_payload(value)
-    assert read(exact(show("payload", data), "payload"), kind, media_type) == value
+    assert read(decode_field(encode_field("payload", data), "payload"), kind, media_type) == value
     if value != "":
         assert read(write_result(value), kind) == value
 
 
 @pytest.mark.parametrize(
-    ("data", "kind", "says"),
+    ("data", "kind", "message"),
     [
-        (b'{"sku":1}', Line, "sku is 1, which is no str"),
-        (b'{"sku":"a","count":"x"}', Line, 'count is "x", which is no int'),
-        (b'{"sku":"a","count":true}', Line, "count is true, which is no int"),
+        (b'{"sku":1}', Line, "sku is 1; expected str"),
+        (b'{"sku":"a","count":"x"}', Line, 'count is "x"; expected int'),
+        (b'{"sku":"a","count":true}', Line, "count is true; expected int"),
         (b"{}", Line, "sku is missing"),
-        (b'[{"sku":"a"},7]', List[Line], r"\[1\] is 7, which is no Line"),
+        (b'[{"sku":"a"},7]', List[Line], r"\[1\] is 7; expected Line"),
         (b"{}", Model, "order_id"),
         (b'"slowly"', Literal["slow"], "slowly"),
     ],
 )
-def test_what_is_wrong_is_named(data: bytes, kind: Any, says: str) -> None:
-    with pytest.raises(UnreadableValue, match=says):
+def test_decoding_error_names_the_invalid_field(data: bytes, kind: Any, message: str) -> None:
+    with pytest.raises(UnreadableValue, match=message):
         read(data, kind)
 
 
-def test_what_has_no_json_is_told() -> None:
+def test_unencodable_values_are_rejected() -> None:
     for value in (object(), float("nan"), "\ud800"):
         with pytest.raises(UnreadableValue):
             write_payload(value)
 
 
-def test_bytes_are_those_that_were_sent() -> None:
-    """The API shows JSON without blanks and with usual numbers as it is, and all else in base64 too."""
-    told = {"a": 1e-7, "b": 1.5e-5, "c": 1e16, "e": '1e-07 "é"', "d": [None, -2.5]}
-    assert exact({"payload": told}, "payload") == '{"a":1e-7,"b":0.000015,"c":1e16,"e":"1e-07 \\"é\\"","d":[null,-2.5]}'.encode()
-    assert exact({"payload": {"binary_bytes": 1}, "payload_base64": "/w=="}, "payload") == b"\xff"
-    assert exact({}, "payload") == b""
+def test_decoded_field_has_the_exact_bytes_that_were_sent() -> None:
+    """The API inlines compact JSON with canonical numbers, and adds base64 for other data."""
+    payload = {"a": 1e-7, "b": 1.5e-5, "c": 1e16, "e": '1e-07 "é"', "d": [None, -2.5]}
+    assert (
+        decode_field({"payload": payload}, "payload")
+        == '{"a":1e-7,"b":0.000015,"c":1e16,"e":"1e-07 \\"é\\"","d":[null,-2.5]}'.encode()
+    )
+    assert decode_field({"payload": {"binary_bytes": 1}, "payload_base64": "/w=="}, "payload") == b"\xff"
+    assert decode_field({}, "payload") == b""

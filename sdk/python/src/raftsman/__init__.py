@@ -1,29 +1,36 @@
-"""Raftsman's SDK: submit jobs with a `JobClient`, run them with a `TaskTracker`.
+"""The Raftsman SDK. Submit jobs with a `JobClient` and run them with a `TaskTracker`.
 
-Where the JobTrackers are and how to speak to them is taken from the environment: RAFTSMAN_ADDR, RAFTSMAN_TLS,
-RAFTSMAN_CA_FILE, RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE or RAFTSMAN_TOKEN.
+Connection settings default to these environment variables: RAFTSMAN_ADDR, RAFTSMAN_TLS, RAFTSMAN_CA_FILE,
+RAFTSMAN_CERT_FILE, RAFTSMAN_KEY_FILE, and RAFTSMAN_TOKEN_FILE or RAFTSMAN_TOKEN.
 """
 
 from ._access import Access
 from .aio import AsyncJobClient, AsyncJobHandle
-from .client import Ended, JobClient, JobHandle, JobInfo, LogLine
+from .client import JobClient, JobHandle, JobInfo, JobResult, LogLine
 from .context import Failed, JobContext, Killed, Later, Stopped, current_job
 from .errors import (
     Conflict,
     JobFailed,
     NotAllowed,
-    NotDone,
+    NotApplied,
     NotFinished,
     NotFound,
     OutcomeUnknown,
     RaftsmanError,
-    Refused,
+    Rejected,
     TooManyBlockedJobs,
     UnreadableValue,
 )
 from .feedback import Feedback, Listener
 from .options import Job, JobOptions
 from .tasktracker import TaskTracker
+
+Ended = JobResult
+"""@private The released name of `JobResult`."""
+NotDone = NotApplied
+"""@private The released name of `NotApplied`."""
+Refused = Rejected
+"""@private The released name of `Rejected`."""
 
 __all__ = [
     "Access",
@@ -40,17 +47,20 @@ __all__ = [
     "JobHandle",
     "JobInfo",
     "JobOptions",
+    "JobResult",
     "Killed",
     "Later",
     "Listener",
     "LogLine",
     "NotAllowed",
+    "NotApplied",
     "NotDone",
     "NotFinished",
     "NotFound",
     "OutcomeUnknown",
     "RaftsmanError",
     "Refused",
+    "Rejected",
     "Stopped",
     "TaskTracker",
     "TooManyBlockedJobs",

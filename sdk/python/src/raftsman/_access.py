@@ -1,6 +1,6 @@
-"""Where the JobTrackers are, and how to speak to them: in plain text or in TLS, whom to trust, and who one is.
+"""Connection settings: JobTracker addresses, TLS and the API token.
 
-What is not told is taken from the environment, by the same names as in the other SDKs and the command line.
+Unset values are read from the same environment variables that the other SDKs and the command line use.
 """
 
 from __future__ import annotations
@@ -14,23 +14,23 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .errors import Refused, redact
+from .errors import Rejected, redact
 
 _ADDRESS_DEFAULT = "127.0.0.1:5870"
-_CONNECT_WITHIN = 1.0
+_CONNECT_TIMEOUT = 1.0
 _ADDRESS = re.compile(r"(?:https?://)?(?P<host>\[[0-9A-Fa-f:.%]+\]|[^/@\s,\[\]]+):(?P<port>\d{1,5})/?")
 
 
-class NotAsItMustBe(OSError):
-    """A JobTracker is there and is not spoken to; trying it again changes nothing."""
+class ConnectionSetupError(OSError):
+    """A TLS or token problem prevents the connection to a JobTracker. Retrying does not help."""
 
 
 @dataclass(frozen=True)
 class Access:
-    """How to reach a cluster. Whatever is `None` is read from the environment.
+    """The settings for connecting to a cluster. A setting that is `None` is read from the environment.
 
-    `tls` is `off`, `prefer` (plain text with those who have no TLS) or `require`. Unless told it is required if an address
-    begins with `https://` or a file is given.
+    `tls` is `off`, `prefer` (falls back to plain text if a JobTracker has no TLS) or `require`. It defaults to `require` if
+    an address starts with `https://` or a CA or certificate file is set, and to `off` otherwise.
     """
 
     addresses: str | None = None
@@ -42,55 +42,57 @@ class Access:
     token_file: str | None = None
 
     def __repr__(self) -> str:
-        shown = ", ".join(f"{name}={value!r}" for name, value in vars(self).items() if name != "token")
-        return redact(f"Access({shown})")
+        settings = ", ".join(f"{name}={value!r}" for name, value in vars(self).items() if name != "token")
+        return redact(f"Access({settings})")
 
 
 class Dialer:
-    """Makes connections to JobTrackers."""
+    """Opens connections to JobTrackers."""
 
     def __init__(self, access: Access) -> None:
-        addresses = access.addresses or _given("RAFTSMAN_ADDR") or _ADDRESS_DEFAULT
-        listed = [address.strip() for address in addresses.split(",")]
-        self.addresses = [_address(text) for text in listed]
+        addresses = access.addresses or _env("RAFTSMAN_ADDR") or _ADDRESS_DEFAULT
+        entries = [address.strip() for address in addresses.split(",")]
+        self.addresses = [_parse_address(text) for text in entries]
         if access.cert_file or access.key_file:
             self._cert, self._key = access.cert_file, access.key_file
         else:
-            self._cert, self._key = _given("RAFTSMAN_CERT_FILE"), _given("RAFTSMAN_KEY_FILE")
+            self._cert, self._key = _env("RAFTSMAN_CERT_FILE"), _env("RAFTSMAN_KEY_FILE")
         if bool(self._cert) != bool(self._key):
-            raise _wrong("cert_file", "a certificate and its key belong together; give both files or none")
-        self._ca = access.ca_file or _given("RAFTSMAN_CA_FILE")
-        https = any(text.startswith("https://") for text in listed)
-        self._mode = access.tls or _given("RAFTSMAN_TLS") or ("require" if https or self._ca or self._cert else "off")
+            raise _invalid_setting(
+                "cert_file", "a client certificate requires its key; set both cert_file and key_file, or neither"
+            )
+        self._ca = access.ca_file or _env("RAFTSMAN_CA_FILE")
+        https = any(text.startswith("https://") for text in entries)
+        self._mode = access.tls or _env("RAFTSMAN_TLS") or ("require" if https or self._ca or self._cert else "off")
         if self._mode not in ("off", "prefer", "require"):
-            raise _wrong("tls", f"is {self._mode!r}; give off, prefer or require")
+            raise _invalid_setting("tls", f"invalid mode {self._mode!r}; use off, prefer or require")
         if https and self._mode == "off":
-            raise _wrong("tls", "is off although an address begins with https://")
+            raise _invalid_setting("tls", "TLS is off but an address starts with https://; enable TLS or remove the prefix")
         self._token, self._token_file = access.token, access.token_file
         if not self._token and not self._token_file:
-            self._token_file = _given("RAFTSMAN_TOKEN_FILE")
-            self._token = None if self._token_file else _given("RAFTSMAN_TOKEN")
-        self._made: tuple[object, ssl.SSLContext] | None = None
-        self._making = threading.Lock()
-        try:  # Both are read again later; who begins without them has named the wrong file.
-            self.bearer()
+            self._token_file = _env("RAFTSMAN_TOKEN_FILE")
+            self._token = None if self._token_file else _env("RAFTSMAN_TOKEN")
+        self._cached_context: tuple[object, ssl.SSLContext] | None = None
+        self._context_lock = threading.Lock()
+        try:  # Read the token and TLS files once now, so that a wrong path fails early.
+            self.authorization()
             if self._mode != "off":
                 self._context()
         except OSError as error:
-            raise _wrong("access", str(error)) from None
+            raise _invalid_setting("access", str(error)) from None
 
-    def bearer(self) -> str | None:
-        """What each call on a new connection shows."""
+    def authorization(self) -> str | None:
+        """Returns the `Authorization` header for a new connection. The token file is read again each time."""
         token = Path(self._token_file).read_text(encoding="utf-8") if self._token_file else self._token
         if not token:
             return None
         token = token.strip()
         if not re.fullmatch(r"[\x21-\x7e]+", token):
-            raise NotAsItMustBe("the token has characters that no token has")
+            raise ConnectionSetupError("the token contains invalid characters; only printable ASCII without spaces is allowed")
         return f"Bearer {token}"
 
-    def connect(self, address: str, *, secret: bool) -> socket.socket:
-        """Opens a connection. With `secret` it leaves this machine only in TLS."""
+    def connect(self, address: str, *, has_token: bool) -> socket.socket:
+        """Opens a connection. With `has_token`, a plain-text connection is allowed only to a loopback address."""
         connection = _open(address)
         try:
             if self._mode != "off":
@@ -98,42 +100,44 @@ class Dialer:
                     return self._context().wrap_socket(connection, server_hostname=_host(address))
                 except ssl.SSLError as error:
                     connection.close()
-                    if self._mode != "prefer" or not _is_no_tls(error):
-                        raise NotAsItMustBe(f"no TLS with {address}: {_why(error)}") from None
+                    if self._mode != "prefer" or not _is_plaintext_peer(error):
+                        raise ConnectionSetupError(f"TLS handshake with {address} failed: {_describe_tls_error(error)}") from None
                     connection = _open(address)
-            if secret and not _is_loopback(connection.getpeername()[0]):
-                raise NotAsItMustBe(f"a token is not sent to {address} in plain text: use TLS (https://, RAFTSMAN_CA_FILE)")
+            if has_token and not _is_loopback(connection.getpeername()[0]):
+                raise ConnectionSetupError(
+                    f"cannot send a token to {address} in plain text; use TLS (https://, RAFTSMAN_CA_FILE)"
+                )
         except BaseException:
             connection.close()
             raise
         return connection
 
     def _context(self) -> ssl.SSLContext:
-        """Made anew when a file has changed."""
+        """Returns the TLS context, and rebuilds it if one of its files has changed."""
         files = [file for file in (self._ca, self._cert, self._key) if file]
-        state = [Path(file).stat().st_mtime_ns for file in files]
-        with self._making:
-            if self._made is None or self._made[0] != state:
+        modified_times = [Path(file).stat().st_mtime_ns for file in files]
+        with self._context_lock:
+            if self._cached_context is None or self._cached_context[0] != modified_times:
                 context = ssl.create_default_context(cafile=self._ca)
                 if self._cert:
                     context.load_cert_chain(self._cert, self._key)
-                self._made = (state, context)
-            return self._made[1]
+                self._cached_context = (modified_times, context)
+            return self._cached_context[1]
 
 
-def _given(name: str) -> str | None:
+def _env(name: str) -> str | None:
     return os.environ.get(name) or None
 
 
-def _wrong(field: str, problem: str) -> Refused:
-    return Refused(f"{field}: {problem}", reason="INVALID_ARGUMENT", fields={field: problem})
+def _invalid_setting(field: str, problem: str) -> Rejected:
+    return Rejected(f"{field}: {problem}", reason="INVALID_ARGUMENT", fields={field: problem})
 
 
-def _address(text: str) -> str:
-    found = _ADDRESS.fullmatch(text)
-    if not found or int(found["port"]) > 65535:
-        raise _wrong("addresses", f"{text!r} is not an address such as 127.0.0.1:5870")
-    return f"{found['host']}:{found['port']}"
+def _parse_address(text: str) -> str:
+    match = _ADDRESS.fullmatch(text)
+    if not match or int(match["port"]) > 65535:
+        raise _invalid_setting("addresses", f"invalid address {text!r}; use host:port, such as 127.0.0.1:5870")
+    return f"{match['host']}:{match['port']}"
 
 
 def _host(address: str) -> str:
@@ -142,7 +146,7 @@ def _host(address: str) -> str:
 
 def _open(address: str) -> socket.socket:
     host, port = _host(address), int(address.rpartition(":")[2])
-    connection = socket.create_connection((host, port), timeout=_CONNECT_WITHIN)
+    connection = socket.create_connection((host, port), timeout=_CONNECT_TIMEOUT)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return connection
 
@@ -153,11 +157,11 @@ def _is_loopback(host: str) -> bool:
     return (mapped or ip).is_loopback
 
 
-def _is_no_tls(error: ssl.SSLError) -> bool:
+def _is_plaintext_peer(error: ssl.SSLError) -> bool:
     return error.reason in ("WRONG_VERSION_NUMBER", "HTTP_REQUEST", "UNKNOWN_PROTOCOL", "RECORD_LAYER_FAILURE")
 
 
-def _why(error: ssl.SSLError) -> str:
+def _describe_tls_error(error: ssl.SSLError) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
-        return f"its certificate is not trusted ({error.verify_message}): name its authority in RAFTSMAN_CA_FILE"
-    return "it speaks none" if _is_no_tls(error) else str(error)
+        return f"the server's certificate is not trusted ({error.verify_message}); set RAFTSMAN_CA_FILE to its CA"
+    return "the server does not use TLS" if _is_plaintext_peer(error) else str(error)

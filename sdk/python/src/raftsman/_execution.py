@@ -1,4 +1,7 @@
-"""One execution: runs the function of a job, and stops it on request: first by a flag, then by `Stopped`, then by `Killed`."""
+"""Runs one execution of a job's function and stops it on request.
+
+Stopping escalates from a flag to `Stopped` and then to `Killed`.
+"""
 
 from __future__ import annotations
 
@@ -10,17 +13,17 @@ import threading
 import time
 from typing import Any, Callable
 
-from . import _django, _function
-from ._function import Function
-from ._journal import Journal, current
-from ._spans import now
+from . import _django, _job_function
+from ._job_function import JobFunction
+from ._job_log import JobLogBuffer, current
+from ._time_format import now
 from .context import JobContext, Killed, Stopped
 
 logger = logging.getLogger("raftsman")
 
 
-class Cause(enum.Enum):
-    """Why an execution is told to stop."""
+class StopCause(enum.Enum):
+    """The reason why an execution is asked to stop."""
 
     TERMINATED = "terminated"
     TIMED_OUT = "ran longer than its run timeout"
@@ -29,93 +32,96 @@ class Cause(enum.Enum):
 
 
 class Execution:
-    """An execution from its begin to what is told of it."""
+    """One execution, from its start until its result is handed to the session."""
 
-    def __init__(self, told: dict[str, Any], function: Function, journal: Journal, limits: tuple[int, int]) -> None:
-        self.id: str = told["execution"]
-        self.run_id: str = told.get("run_id", "")
-        self.job = JobContext(told, journal)
-        self.journal = journal
-        self.cause: Cause | None = None
-        #: When it is told to stop since its time is up, and when it is made to.
+    def __init__(self, push: dict[str, Any], function: JobFunction, log_buffer: JobLogBuffer, limits: tuple[int, int]) -> None:
+        self.id: str = push["execution"]
+        self.run_id: str = push.get("run_id", "")
+        self.job = JobContext(push, log_buffer)
+        self.log_buffer = log_buffer
+        self.cause: StopCause | None = None
+        #: The monotonic times at which the run timeout expires and at which the stop request escalates.
         self.timeout_at = self.kill_at = float("inf")
-        #: Either its result is told, or it is given back while it runs.
+        #: An execution either ends and reports its own result, or is abandoned while it is still running.
         self.has_ended = self.is_abandoned = False
-        #: It has outlived its run timeout for so long that it no longer counts against the slots.
+        #: True once the execution is so far past its run timeout that it no longer occupies a slot.
         self.is_blocked = False
-        self._grace, self._began = float("inf"), now()
-        self._function, self._limits = function, limits
-        self._gate = threading.Lock()
+        self._grace, self._start_time = float("inf"), now()
+        self._job_function, self._limits = function, limits
+        self._lock = threading.Lock()
         self._thread: int | None = None
         self._task: tuple[asyncio.AbstractEventLoop, asyncio.Task[Any]] | None = None
         self._interrupted = False
 
-    def run(self, ended: Callable[[Execution, dict[str, Any]], None]) -> None:
-        """Runs a plain function in this thread."""
-        began = now()
+    def run(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
+        """Runs a synchronous function in the current thread."""
+        start_time = now()
         self._thread = threading.get_ident()
         token = current.set(self.job)
         try:
-            said = self._call()
-        except (Stopped, Killed) as late:  # It came just behind the end of the function.
-            said = self._failed(late)
+            outcome = self._call()
+        except (Stopped, Killed) as error:  # The stop request arrived just after the function returned.
+            outcome = self._failure_outcome(error)
         try:
-            self._leave()
+            self._detach_thread()
         except (Stopped, Killed):
-            self._leave()
+            self._detach_thread()
         _django.close_stale_connections()
         current.reset(token)
-        ended(self, self._told(said, began))
+        on_finished(self, self._result_message(outcome, start_time))
 
-    async def run_async(self, ended: Callable[[Execution, dict[str, Any]], None]) -> None:
-        """Runs an async function on this loop."""
-        began = now()
+    async def run_async(self, on_finished: Callable[[Execution, dict[str, Any]], None]) -> None:
+        """Runs an async function on the current event loop."""
+        start_time = now()
         current.set(self.job)
         task = asyncio.current_task()
         assert task is not None
-        with self._gate:
+        with self._lock:
             self._task = (asyncio.get_running_loop(), task)
             if self.cause is not None:
-                self._cancel()
-        said = None
+                self._cancel_task()
+        outcome = None
         try:
             async with _django.around_async_job():
-                value = await self._function.call(*self._function.arguments(self.job))
-                said = _function.succeeded(value, self._limits[0])
+                value = await self._job_function.call(*self._job_function.arguments(self.job))
+                outcome = _job_function.success_outcome(value, self._limits[0])
         except BaseException as error:
-            said = said or self._failed(error)  # A cancellation that arrives after the function returned changes nothing.
-        with self._gate:
+            outcome = outcome or self._failure_outcome(
+                error
+            )  # A cancellation that arrives after the function returned changes nothing.
+        with self._lock:
             self._task = None
-        ended(self, self._told(said, began))
+        on_finished(self, self._result_message(outcome, start_time))
 
-    def stop(self, cause: Cause, reason: str, grace: float) -> None:
-        """The first step: it is asked. The first cause stays."""
+    def stop(self, cause: StopCause, reason: str, grace: float) -> None:
+        """Asks the job to stop, and starts the grace period. Only the first request has an effect."""
         if self.cause is not None:
             return
         self._grace = grace
         self.kill_at = time.monotonic() + grace
         self.job._reason = f"{cause.value}: {reason}" if reason else cause.value
-        with self._gate:
+        with self._lock:
             self.cause = cause
-            self._cancel()
+            self._cancel_task()
         self.job._stop.set()
 
     def kill(self) -> None:
-        """Raises `Stopped` in its code the first time, and `Killed` after that. A call into C delays both."""
+        """Raises `Stopped` in the job on the first call, and `Killed` on later calls. A call into C delays both."""
         self.kill_at = float("inf")
-        with self._gate:
-            if not self._function.interrupt:
+        with self._lock:
+            if not self._job_function.interrupt:
                 return
-            self._cancel()
+            self._cancel_task()
             if self._thread is not None:
-                error = self._timed(Killed if self._interrupted else Stopped)
-                self._interrupted = self.job._heard = True
+                error = self._with_grace_timer(Killed if self._interrupted else Stopped)
+                self._interrupted = self.job._stop_observed = True
                 _raise_in(self._thread, error)
 
-    def _timed(self, kind: type[BaseException]) -> type[BaseException]:
-        """A subclass that starts the next grace period when Python instantiates it, which is when it reaches the job.
+    def _with_grace_timer(self, kind: type[BaseException]) -> type[BaseException]:
+        """Returns a subclass of `kind` that starts the next grace period when it is instantiated.
 
-        A job that returns late from a call into C thus still receives `Stopped` first, and has time to clean up.
+        Python instantiates the exception when it reaches the job. A job that returns late from a call into C therefore still
+        receives `Stopped` first, and has time to clean up.
         """
 
         def init(error: BaseException, *args: object) -> None:
@@ -125,59 +131,65 @@ class Execution:
         return type(kind.__name__, (kind,), {"__init__": init, "__module__": kind.__module__})
 
     def blocked_result(self) -> dict[str, Any]:
-        """The result of a job that cannot be stopped. It allows no retry, which would run beside the blocked thread."""
-        return self._told({"action": "EXECUTE_FAILED", "error": "did not stop after its run timeout"}, self._began)
+        """Returns the result for a job that cannot be stopped.
+
+        It allows no retry, because a retry would run concurrently with the blocked thread.
+        """
+        return self._result_message({"action": "EXECUTE_FAILED", "error": "did not stop after its run timeout"}, self._start_time)
 
     @property
     def was_killed(self) -> bool:
-        """Whether `Stopped` has been sent to its thread."""
+        """Whether `Stopped` has been sent to the job's thread."""
         return self._interrupted
 
     @property
     def is_in_thread(self) -> bool:
-        """Whether a plain function is still running."""
+        """Whether a synchronous function is still running."""
         return self._thread is not None
 
     @property
     def was_interrupted(self) -> bool:
-        """Whether it ended since this process could not let it go on. What failed before it noticed that failed by itself."""
-        return self.cause in (Cause.CUT_OFF, Cause.DRAINING) and self.job._heard
+        """Whether the execution was interrupted by a lost connection or a drain timeout.
+
+        A job that failed before it observed the stop request counts as an ordinary failure.
+        """
+        return self.cause in (StopCause.CUT_OFF, StopCause.DRAINING) and self.job._stop_observed
 
     def _call(self) -> dict[str, Any]:
         try:
             _django.close_stale_connections()
-            value = self._function.call(*self._function.arguments(self.job))
-            return _function.succeeded(value, self._limits[0])
+            value = self._job_function.call(*self._job_function.arguments(self.job))
+            return _job_function.success_outcome(value, self._limits[0])
         except BaseException as error:
-            return self._failed(error)
+            return self._failure_outcome(error)
 
-    def _failed(self, error: BaseException) -> dict[str, Any]:
+    def _failure_outcome(self, error: BaseException) -> dict[str, Any]:
         if self.cause is not None and isinstance(error, (Stopped, Killed, asyncio.CancelledError)):
             return {"action": "EXECUTE_EXCEPTION", "error": self.job._reason}
-        said = _function.failed(error, self._limits[1])
-        if said["action"] == "EXECUTE_EXCEPTION":
+        outcome = _job_function.failure_outcome(error, self._limits[1])
+        if outcome["action"] == "EXECUTE_EXCEPTION":
             logger.warning("%s %s failed", self.job.kind, self.run_id, exc_info=error)
-        return said
+        return outcome
 
-    def _told(self, said: dict[str, Any], began: str) -> dict[str, Any]:
-        return {"execution": self.id, "run_id": self.run_id, "start_time": began, "end_time": now(), **said}
+    def _result_message(self, outcome: dict[str, Any], start_time: str) -> dict[str, Any]:
+        return {"execution": self.id, "run_id": self.run_id, "start_time": start_time, "end_time": now(), **outcome}
 
-    def _leave(self) -> None:
-        """From here on nothing is raised in this thread any more."""
-        with self._gate:
+    def _detach_thread(self) -> None:
+        """Prevents further exceptions from being injected into this thread, and clears a pending one."""
+        with self._lock:
             thread, self._thread = self._thread, None
             if thread is not None and self._interrupted:
                 _raise_in(thread, None)
 
-    def _cancel(self) -> None:
-        if self._task is not None and self._function.interrupt:
+    def _cancel_task(self) -> None:
+        if self._task is not None and self._job_function.interrupt:
             loop, task = self._task
-            self.job._heard = True
+            self.job._stop_observed = True
             loop.call_soon_threadsafe(task.cancel)
 
 
 def _raise_in(thread: int, error: type[BaseException] | None) -> None:
-    """Raises in another thread at its next step in Python; `None` takes back what was not raised yet."""
+    """Raises `error` in another thread when it next runs Python bytecode. `None` clears a pending exception."""
     python = getattr(ctypes, "pythonapi", None)
-    if python is not None:  # as it is in CPython
+    if python is not None:  # Only CPython has this API.
         python.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(error) if error else None)

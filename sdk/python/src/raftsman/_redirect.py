@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
-from ._link import Link
+from ._transport import Transport
 
-_links: list[Link] = []
-
-
-def current() -> Link | None:
-    """The link to the innermost test cluster, if one runs."""
-    return _links[-1] if _links else None
+_transports: list[Transport] = []
 
 
-def add(link: Link) -> None:
+def current() -> Transport | None:
+    """Returns the transport of the innermost test cluster, if one is running."""
+    return _transports[-1] if _transports else None
+
+
+def add(transport: Transport) -> None:
     """Redirects existing clients that took their address from the environment."""
-    _links.append(link)
+    _transports.append(transport)
 
 
-def remove(link: Link) -> None:
+def remove(transport: Transport) -> None:
     """Ends a redirect."""
-    _links.remove(link)
-    link.close()
+    _transports.remove(transport)
+    transport.close()

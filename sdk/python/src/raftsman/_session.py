@@ -1,6 +1,6 @@
-"""A TaskTracker's session by polls: what it takes, what it has, and when it stops.
+"""A TaskTracker's long-poll session: accepts executions, tracks them and enforces their deadlines.
 
-`docs/guides/tasktracker-over-http.md` has the rules.
+`docs/guides/tasktracker-over-http.md` describes the protocol.
 """
 
 from __future__ import annotations
@@ -17,24 +17,25 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from ._complaints import Complaints
-from ._execution import Cause, Execution
-from ._function import Function
-from ._kept import Kept
-from ._link import NEWS_WITHIN, GivenUp, Link, path
-from ._spans import seconds
-from ._teller import Teller
-from ._workers import Workers
+from ._execution import Execution, StopCause
+from ._fail_store import FailStore
+from ._job_function import JobFunction
+from ._reporter import Reporter
+from ._throttled_log import ThrottledLog
+from ._time_format import parse_duration
+from ._transport import LONG_POLL_TIMEOUT, RequestAborted, Transport, path
+from ._worker_pool import WorkerPool
 from .errors import Conflict, NotAllowed, TooManyBlockedJobs
 
 logger = logging.getLogger("raftsman")
 
 _TICK = 0.1
-#: What is cut off has to be over before the cluster runs it elsewhere, so it gets little time.
-_LITTLE_TIME = 1.0
-#: A process that was killed may count as alive for so long; its successor has its identity.
-_PREDECESSOR = 15.0
-#: Executions that have ended and may come again, since an answer was under way.
+#: The grace period, in seconds, after a lost connection or a drain timeout. It is short because the execution must end before the
+#: cluster runs it elsewhere. Also used as a retry delay.
+_SHORT_GRACE = 1.0
+#: How long to wait for an identity that is in use. The cluster may consider a killed predecessor online for this long.
+_IDENTITY_WAIT = 15.0
+#: How many ended executions are remembered, because a response that was already in flight can deliver them again.
 _ENDED_MAX = 16_384
 #: The cluster ends a run as DEAD three grace periods after its timeout and sends other work, so the slot is freed before that.
 _GRACES_UNTIL_FREE = 2
@@ -47,46 +48,46 @@ class Session:
 
     def __init__(
         self,
-        link: Link,
-        who: dict[str, Any],
-        functions: Mapping[str | None, Function],
+        transport: Transport,
+        identity_fields: dict[str, Any],
+        functions: Mapping[str | None, JobFunction],
         ready: threading.Event,
         *,
-        slots: int,
+        concurrency: int,
         blocked_max: int,
-        kept: Kept | None,
+        fail_store: FailStore | None,
         drain_timeout: float,
         loop: asyncio.AbstractEventLoop | None,
     ) -> None:
-        self._link, self._functions, self._slots = link, functions, slots
+        self._transport, self._functions, self._concurrency = transport, functions, concurrency
         self._blocked_max = blocked_max
-        #: Set when too many jobs are blocked. The session then drains, and `run` raises it.
+        #: Set when too many jobs are blocked. The session then drains, and `run` raises this error.
         self.failure: TooManyBlockedJobs | None = None
         self._drain_timeout, self._loop, self._has_own_loop = drain_timeout, loop, loop is None
-        self._who = {**who, "start_number": random.randrange(1, 2**53)}  # noqa: S311
+        self._identity_fields = {**identity_fields, "start_number": random.randrange(1, 2**53)}  # noqa: S311
         self._changed = threading.Condition()
-        self._teller = Teller(link, self._who, kept, self._changed)
+        self._reporter = Reporter(transport, self._identity_fields, fail_store, self._changed)
         self._running: dict[str, Execution] = {}
-        #: Executions that still run although the cluster no longer counts them.
+        #: Executions that are still running although the cluster no longer counts them.
         self._abandoned: list[Execution] = []
-        #: With the reason for which it was given back, if it was.
+        #: Recently ended executions, each with its return reason, or `None` if it was not returned.
         self._ended: collections.OrderedDict[str, str | None] = collections.OrderedDict()
-        self._workers = Workers(f"raftsman-{who['node_group']}")
-        self._complaints = Complaints()
-        self._gone = threading.Event()
+        self._worker_pool = WorkerPool(f"raftsman-{identity_fields['node_group']}")
+        self._throttled_log = ThrottledLog()
+        self._closed = threading.Event()
         self._draining = False
-        self._drain_until = self._work_until = self._idle_since = float("inf")
+        self._drain_until = self._lease_until = self._idle_since = float("inf")
         self._grace, self._result_max, self._error_max, self._lines_max = 10.0, 64 << 10, 8 << 10, 64 << 10
-        #: Set as soon as the cluster knows it.
+        #: Set after the first successful poll.
         self._ready = ready
-        for one in (kept.load() if kept else {}).values():
-            self._teller.owe({**one["result"], "resent": True}, one["lines"])
+        for stored in (fail_store.load() if fail_store else {}).values():
+            self._reporter.queue_result({**stored["result"], "resent": True}, stored["lines"])
 
     def run(self) -> None:
-        """Polls until it has left. Raises what the cluster has against it."""
+        """Polls until the session has ended. Raises the error if the cluster rejects the TaskTracker."""
         threads = [
-            threading.Thread(target=work, name=f"raftsman-{name}", daemon=True)
-            for name, work in (("teller", self._teller.run), ("watch", self._watch))
+            threading.Thread(target=target, name=f"raftsman-{name}", daemon=True)
+            for name, target in (("teller", self._reporter.run), ("watch", self._enforce_deadlines))
         ]
         for thread in threads:
             thread.start()
@@ -94,17 +95,19 @@ class Session:
             for number in itertools.count(1):
                 if self._poll(number):
                     break
-                if self._gone.is_set():
-                    raise GivenUp
-        except GivenUp:
-            logger.error("it ends although the cluster was not told everything: no JobTracker took it in time")
+                if self._closed.is_set():
+                    raise RequestAborted
+        except RequestAborted:
+            logger.error(
+                "shutting down without notifying the cluster; no JobTracker responded in time, so results may be unreported"
+            )
         finally:
-            self._gone.set()
-            self._teller.end()
-            self._stop_the_rest()
+            self._closed.set()
+            self._reporter.close()
+            self._stop_remaining()
             for thread in threads:
-                thread.join(_LITTLE_TIME)
-            self._workers.end()
+                thread.join(_SHORT_GRACE)
+            self._worker_pool.close()
             if self._loop and self._has_own_loop:
                 self._loop.call_soon_threadsafe(self._loop.stop)
         if self.failure:
@@ -112,154 +115,158 @@ class Session:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether it is connected to the cluster and has not failed."""
-        is_connected = self._ready.is_set() and time.monotonic() < self._work_until
-        return is_connected and self.failure is None and not self._gone.is_set()
+        """Whether the session is connected to the cluster and has not failed."""
+        is_connected = self._ready.is_set() and time.monotonic() < self._lease_until
+        return is_connected and self.failure is None and not self._closed.is_set()
 
     def drain(self, timeout: float | None = None) -> None:
-        """Takes nothing new, and leaves when all has ended. May be called by a signal's handler, so it takes no lock."""
+        """Stops accepting executions, and ends the session once the running ones have finished.
+
+        It takes no lock, because a signal handler may call it.
+        """
         timeout = self._drain_timeout if timeout is None else timeout
         self._drain_until = min(self._drain_until, time.monotonic() + timeout)
         self._draining = True
 
     def _poll(self, number: int) -> bool:
-        """One heartbeat. Whether it was the last."""
+        """Sends one poll, which is also the heartbeat. Returns whether the session has ended."""
         with self._changed:
-            running = [*self._running, *self._teller.returning]
-            owed = list(self._teller.owed)
+            running = [*self._running, *self._reporter.returning]
+            unacknowledged = list(self._reporter.unacknowledged)
         draining = self._draining
-        leave = draining and not running and not owed
+        leave = draining and not running and not unacknowledged
         kinds = [] if None in self._functions else sorted(kind for kind in self._functions if kind)
-        body = {**self._who, "poll_number": number, "kinds": kinds, "capacity": self._slots, "running": running}
-        body.update(owed=owed, draining=draining, leave=leave)
-        told, sent = self._insist(body)
+        body = {**self._identity_fields, "poll_number": number, "kinds": kinds, "capacity": self._concurrency, "running": running}
+        body.update(owed=unacknowledged, draining=draining, leave=leave)
+        response, sent_at = self._send_poll(body)
         if leave:
             return True
-        self._work_until = sent + seconds(told.get("stop_working_after"), 7.0)
-        self._hear_limits(told.get("limits", {}))
-        if told.get("drain", {}).get("leave") and not self._draining:
-            logger.info("an operator lets it leave")
+        self._lease_until = sent_at + parse_duration(response.get("stop_working_after"), 7.0)
+        self._apply_limits(response.get("limits", {}))
+        if response.get("drain", {}).get("leave") and not self._draining:
+            logger.info("shutting down at an operator's request")
             self.drain(float("inf"))
         with self._changed:
-            for job in told.get("jobs", []) if time.monotonic() < self._work_until else []:
-                self._take(job, int(told.get("slots") or self._slots))
-            for order in told.get("stop", []):
-                execution = self._running.get(order["execution"])
+            for job in response.get("jobs", []) if time.monotonic() < self._lease_until else []:
+                self._accept(job, int(response.get("slots") or self._concurrency))
+            for stop_request in response.get("stop", []):
+                execution = self._running.get(stop_request["execution"])
                 if execution:
-                    grace = seconds(order.get("grace"), self._grace)
-                    execution.stop(Cause.TERMINATED, order.get("reason", ""), grace)
+                    grace = parse_duration(stop_request.get("grace"), self._grace)
+                    execution.stop(StopCause.TERMINATED, stop_request.get("reason", ""), grace)
         self._ready.set()
         return False
 
-    def _insist(self, body: dict[str, Any]) -> Any:
-        """An answered poll. It is repeated as it is; a TaskTracker that had its identity before has some time to vanish."""
-        refused_until = time.monotonic() + _PREDECESSOR
+    def _send_poll(self, body: dict[str, Any]) -> Any:
+        """Retries the same poll until it succeeds. If the identity is in use, waits for the previous holder to go offline."""
+        retry_until = time.monotonic() + _IDENTITY_WAIT
         while True:
             try:
-                how: Any = {"patience": None, "answer_within": NEWS_WITHIN, "given_up": self._gone}
-                return self._link.call("POST", path("poll"), body, **how)
+                return self._transport.call(
+                    "POST", path("poll"), body, timeout=None, attempt_timeout=LONG_POLL_TIMEOUT, abort=self._closed
+                )
             except Conflict as error:
-                if time.monotonic() > refused_until:
+                if time.monotonic() > retry_until:
                     raise
-                self._complaints.warn("%s; trying again", error)
+                self._throttled_log.warn("poll rejected, retrying: %s", error)
             except NotAllowed as error:
                 if not self._ready.is_set():
                     raise
-                self._complaints.warn("%s; trying again", error)
-            if self._gone.wait(_LITTLE_TIME):
-                raise GivenUp
+                self._throttled_log.warn("poll rejected, retrying: %s", error)
+            if self._closed.wait(_SHORT_GRACE):
+                raise RequestAborted
 
-    def _hear_limits(self, limits: dict[str, Any]) -> None:
-        self._grace = seconds(limits.get("terminate_grace"), self._grace)
+    def _apply_limits(self, limits: dict[str, Any]) -> None:
+        self._grace = parse_duration(limits.get("terminate_grace"), self._grace)
         self._result_max = limits.get("result_bytes_max") or self._result_max
         self._error_max = limits.get("error_bytes_max") or self._error_max
         self._lines_max = limits.get("biz_log_bytes_max") or self._lines_max
 
-    def _take(self, told: dict[str, Any], slots: int) -> None:
-        """Begins an execution once, or gives it back."""
-        execution = told["execution"]
-        if execution in self._running or execution in self._teller.owed or execution in self._teller.returning:
+    def _accept(self, push: dict[str, Any], concurrency: int) -> None:
+        """Starts an execution or returns it to the cluster. A redelivered execution is not started again."""
+        execution = push["execution"]
+        if execution in self._running or execution in self._reporter.unacknowledged or execution in self._reporter.returning:
             return
         if execution in self._ended:
             reason = self._ended[execution]
             if reason:
-                self._teller.give_back(execution, reason)
+                self._reporter.queue_return(execution, reason)
             return
-        function = self._functions.get(told["kind"]) or self._functions.get(None)
+        function = self._functions.get(push["kind"]) or self._functions.get(None)
         if function is None:
-            self._give_back(execution, "UNKNOWN_KIND")
+            self._return_execution(execution, "UNKNOWN_KIND")
         elif self._draining:
-            self._give_back(execution, "DRAINING")
-        elif len(self._running) >= slots and sum(not one.is_blocked for one in self._running.values()) >= slots:
-            self._give_back(execution, "NO_SLOT")
+            self._return_execution(execution, "DRAINING")
+        elif len(self._running) >= concurrency and sum(not other.is_blocked for other in self._running.values()) >= concurrency:
+            self._return_execution(execution, "NO_SLOT")
         else:
-            self._begin(told, function)
+            self._start(push, function)
 
-    def _begin(self, told: dict[str, Any], function: Function) -> None:
-        journal = self._teller.open(told["execution"], self._lines_max)
-        execution = Execution(told, function, journal, (self._result_max, self._error_max))
-        if told.get("run_timeout"):
-            execution.timeout_at = time.monotonic() + seconds(told["run_timeout"], float("inf"))
+    def _start(self, push: dict[str, Any], function: JobFunction) -> None:
+        log_buffer = self._reporter.open_log_buffer(push["execution"], self._lines_max)
+        execution = Execution(push, function, log_buffer, (self._result_max, self._error_max))
+        if push.get("run_timeout"):
+            execution.timeout_at = time.monotonic() + parse_duration(push["run_timeout"], float("inf"))
         self._running[execution.id] = execution
         if function.is_async:
-            asyncio.run_coroutine_threadsafe(execution.run_async(self._has_ended), self._own_loop())
+            asyncio.run_coroutine_threadsafe(execution.run_async(self._on_finished), self._own_loop())
         else:
-            self._workers.begin(functools.partial(execution.run, self._has_ended))
+            self._worker_pool.submit(functools.partial(execution.run, self._on_finished))
 
-    def _has_ended(self, execution: Execution, said: dict[str, Any]) -> None:
-        """Called where the function ran."""
-        execution.journal.close()
-        interrupted = execution.was_interrupted and said["action"] == "EXECUTE_EXCEPTION"
+    def _on_finished(self, execution: Execution, result: dict[str, Any]) -> None:
+        """Queues the result, or returns an interrupted execution. Called on the thread that ran the job."""
+        execution.log_buffer.close()
+        interrupted = execution.was_interrupted and result["action"] == "EXECUTE_EXCEPTION"
         with self._changed:
             execution.has_ended = True
             if execution.is_abandoned:
                 return
         if not interrupted:
-            self._teller.owe(said)
+            self._reporter.queue_result(result)
         with self._changed:
             del self._running[execution.id]
             if interrupted:
-                self._give_back(execution.id, "INTERRUPTED")
+                self._return_execution(execution.id, "INTERRUPTED")
             else:
-                self._remember(execution.id, None)
+                self._record_ended(execution.id, None)
 
-    def _give_back(self, execution: str, reason: str) -> None:
-        self._remember(execution, reason)
-        self._teller.give_back(execution, reason)
+    def _return_execution(self, execution: str, reason: str) -> None:
+        self._record_ended(execution, reason)
+        self._reporter.queue_return(execution, reason)
 
-    def _remember(self, execution: str, returned: str | None) -> None:
-        self._ended[execution] = returned
+    def _record_ended(self, execution: str, return_reason: str | None) -> None:
+        self._ended[execution] = return_reason
         if len(self._ended) > _ENDED_MAX:
             self._ended.popitem(last=False)
 
-    def _watch(self) -> None:
-        """Stops what has to stop: polls may hang, and time goes on."""
-        while not self._gone.wait(_TICK):
+    def _enforce_deadlines(self) -> None:
+        """Stops executions whose deadlines have passed. This has its own thread, because a poll can hang."""
+        while not self._closed.wait(_TICK):
             now = time.monotonic()
             with self._changed:
                 running = list(self._running.values())
             for execution in running:
-                if now >= self._work_until:
-                    execution.stop(Cause.CUT_OFF, "", min(self._grace, _LITTLE_TIME))
+                if now >= self._lease_until:
+                    execution.stop(StopCause.CUT_OFF, "", min(self._grace, _SHORT_GRACE))
                 elif now >= self._drain_until:
-                    execution.stop(Cause.DRAINING, "", min(self._grace, _LITTLE_TIME))
+                    execution.stop(StopCause.DRAINING, "", min(self._grace, _SHORT_GRACE))
                 elif now >= execution.timeout_at:
-                    execution.stop(Cause.TIMED_OUT, "", self._grace)
+                    execution.stop(StopCause.TIMED_OUT, "", self._grace)
                 if now >= execution.kill_at:
                     execution.kill()
             self._replace_blocked(running, now)
-            if now >= self._drain_until + 2 * _LITTLE_TIME:
+            if now >= self._drain_until + 2 * _SHORT_GRACE:
                 self._abandon(running)
-            if now >= self._goes_at(now):
-                self._gone.set()
-                self._teller.end()
+            if now >= self._shutdown_deadline(now):
+                self._closed.set()
+                self._reporter.close()
 
     def _replace_blocked(self, running: list[Execution], now: float) -> None:
         """Frees the slots of jobs that ignore their timeout, and fails the session if there are too many."""
         for execution in running:
             overdue = now - execution.timeout_at
             execution.is_blocked |= overdue >= _GRACES_UNTIL_FREE * self._grace
-            if overdue >= _GRACES_UNTIL_FAILED * self._grace + _LITTLE_TIME:
+            if overdue >= _GRACES_UNTIL_FAILED * self._grace + _SHORT_GRACE:
                 self._fail_blocked(execution)
         with self._changed:
             blocked = self._abandoned = [execution for execution in self._abandoned if not execution.has_ended]
@@ -282,42 +289,42 @@ class Session:
             execution.is_abandoned = True
             self._abandoned.append(execution)
         logger.error("%s did not stop after its run timeout; its thread is abandoned and its slot is replaced", execution.job)
-        execution.journal.close()
-        self._teller.owe(execution.blocked_result())
+        execution.log_buffer.close()
+        self._reporter.queue_result(execution.blocked_result())
         with self._changed:
             del self._running[execution.id]
-            self._remember(execution.id, None)
+            self._record_ended(execution.id, None)
 
-    def _goes_at(self, now: float) -> float:
-        """When it ends although the cluster does not answer: soon if there is nothing to tell but good bye."""
-        is_idle = self._draining and not (self._running or self._teller.owed or self._teller.returning)
+    def _shutdown_deadline(self, now: float) -> float:
+        """Returns when to shut down even if the cluster does not respond. This is soon if only the final poll is left to send."""
+        is_idle = self._draining and not (self._running or self._reporter.unacknowledged or self._reporter.returning)
         self._idle_since = min(self._idle_since, now) if is_idle else float("inf")
-        return min(self._idle_since, self._drain_until) + 4 * _LITTLE_TIME
+        return min(self._idle_since, self._drain_until) + 4 * _SHORT_GRACE
 
-    def _stop_the_rest(self) -> None:
-        """Nothing runs beyond the session, since others will run it."""
+    def _stop_remaining(self) -> None:
+        """Stops all executions at the end of the session, because other TaskTrackers will run them again."""
         with self._changed:
             running = [*self._running.values(), *self._abandoned]
         for execution in running:
-            execution.stop(Cause.CUT_OFF, "", _LITTLE_TIME)
+            execution.stop(StopCause.CUT_OFF, "", _SHORT_GRACE)
             if not execution.was_killed:
                 execution.kill()
         if running:
             threading.Thread(target=_kill_until_ended, args=(running,), name="raftsman-kill", daemon=True).start()
 
     def _abandon(self, running: list[Execution]) -> None:
-        """What does not stop ends with the process, which is about to."""
+        """Returns executions that did not stop to the cluster. Their threads end when the process exits."""
         with self._changed:
             for execution in running:
                 if not execution.has_ended and not execution.is_abandoned:
-                    logger.error("%s does not stop; it is given back and ends with this process", execution.job)
+                    logger.error("%s did not stop; returning it to the cluster and abandoning its thread", execution.job)
                     execution.is_abandoned = True
                     self._abandoned.append(execution)
                     del self._running[execution.id]
-                    self._give_back(execution.id, "INTERRUPTED")
+                    self._return_execution(execution.id, "INTERRUPTED")
 
     def _own_loop(self) -> asyncio.AbstractEventLoop:
-        """For async functions of a program that has no loop."""
+        """Returns the event loop for async jobs. Starts one in a background thread if the application provided none."""
         if self._loop is None:
             self._loop = asyncio.new_event_loop()
             threading.Thread(target=self._loop.run_forever, name="raftsman-async", daemon=True).start()
@@ -333,6 +340,6 @@ def _kill_until_ended(executions: list[Execution]) -> None:
                 execution.kill()
 
 
-def fresh_identity(host: str) -> str:
-    """A name for a TaskTracker that has none."""
+def generate_identity(host: str) -> str:
+    """Generates an identity for a TaskTracker that was not given one."""
     return f"{host[:40]}-{os.getpid()}-{random.randrange(16**4):04x}"  # noqa: S311

@@ -68,8 +68,8 @@ class _Handler:
 
 def _is_custom(handler: Any) -> bool:
     """The SIGINT handlers of Python and of `asyncio.run` are defaults."""
-    is_of_asyncio = getattr(getattr(handler, "func", None), "__module__", "") == "asyncio.runners"
-    is_default = handler is signal.default_int_handler or is_of_asyncio
+    is_asyncio_handler = getattr(getattr(handler, "func", None), "__module__", "") == "asyncio.runners"
+    is_default = handler is signal.default_int_handler or is_asyncio_handler
     return callable(handler) and not is_default and not isinstance(handler, _Handler)
 
 

@@ -1,4 +1,4 @@
-"""The JobClient for programs with a loop: the same calls, to be awaited. They wait in threads of their own."""
+"""The asyncio version of the JobClient. It runs the blocking calls in a thread pool."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ import functools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, overload
 
-from ._link import Cancellation
+from ._transport import Cancellation
 from .client import JobClient, JobHandle, JobInfo
-from .errors import Refused
+from .errors import Rejected
 from .options import Job, JobOptions, Kind
 
 if TYPE_CHECKING:
@@ -18,12 +18,12 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-#: Calls at a time; whoever waits for more results than that waits for them one after the other.
+#: The maximum number of concurrent calls. Further calls, including waits for results, queue until a thread is free.
 _CALLS_MAX = 256
 
 
 class AsyncJobClient:
-    """A `JobClient` whose calls are awaited; it is made as that is, and `client` is the one that it has."""
+    """An awaitable `JobClient`. It takes the same arguments, and `client` is the underlying `JobClient`."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         self.client = JobClient(*args, **kwargs)
@@ -36,25 +36,25 @@ class AsyncJobClient:
         call = functools.partial(self.client.submit, kind, payload, request_id=request_id, **options)
         return AsyncJobHandle(self, await self.call(call))
 
-    async def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[AsyncJobHandle | Refused]:
+    async def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[AsyncJobHandle | Rejected]:
         """See `JobClient.submit_many`."""
-        told = await self.call(functools.partial(self.client.submit_many, jobs, request_id=request_id))
-        return [one if isinstance(one, Refused) else AsyncJobHandle(self, one) for one in told]
+        results = await self.call(functools.partial(self.client.submit_many, jobs, request_id=request_id))
+        return [item if isinstance(item, Rejected) else AsyncJobHandle(self, item) for item in results]
 
     async def cron(self, kind: Kind, expression: str, payload: Any = None, **options: Unpack[JobOptions]) -> AsyncJobHandle:
         """See `JobClient.cron`."""
         return AsyncJobHandle(self, await self.call(functools.partial(self.client.cron, kind, expression, payload, **options)))
 
     def job(self, job_id: str) -> AsyncJobHandle:
-        """A job by its id."""
+        """Returns a handle for the job with this id."""
         return AsyncJobHandle(self, self.client.job(job_id))
 
     async def call(self, call: Callable[[], T]) -> T:
-        """Awaits any other call: `await client.call(lambda: list(client.client.jobs()))`."""
+        """Runs any other blocking call in the thread pool: `await client.call(lambda: list(client.client.jobs()))`."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, call)
 
     async def close(self) -> None:
-        """Ends its threads when their calls are answered."""
+        """Closes the connections. The threads exit when their calls have finished."""
         self._threads.shutdown(wait=False)
         self.client.close()
 
@@ -66,7 +66,7 @@ class AsyncJobClient:
 
 
 class AsyncJobHandle:
-    """A `JobHandle` whose calls are awaited; `job` is the one that it has."""
+    """An awaitable `JobHandle`. `job` is the underlying `JobHandle`."""
 
     def __init__(self, client: AsyncJobClient, job: JobHandle) -> None:
         self._client, self.job = client, job

@@ -1,4 +1,4 @@
-"""The JobClient: submits jobs, waits for them, steers and reads them."""
+"""The JobClient, which submits, awaits, manages and reads jobs."""
 
 from __future__ import annotations
 
@@ -9,115 +9,147 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, overload
 
-from . import _redirect, _values
+from . import _aliases, _redirect, _serialization
 from ._access import Access
-from ._link import ANSWER_WITHIN, Cancellation, Link, path, query
-from ._spans import read_instant
-from .errors import JobFailed, NotDone, NotFinished, Refused, UnreadableValue, refusal_in_batch
+from ._time_format import parse_timestamp
+from ._transport import ATTEMPT_TIMEOUT, Cancellation, Transport, path, query
+from .errors import JobFailed, NotApplied, NotFinished, Rejected, UnreadableValue, batch_rejection
 from .feedback import Feedback, Listener
-from .options import Job, JobOptions, Kind, named, spec, write_payload
+from .options import Job, JobOptions, Kind, encode_options, resolve_kind, write_payload
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
 T = TypeVar("T")
 
-#: So long the answer to a wait is held back; then it is asked again, since a JobTracker may have died meanwhile.
-_HOLD = 5.0
-_AS_IT_IS: Any = object()
+#: The length of one long poll for a result, in seconds. The client then polls again, in case the JobTracker has failed.
+_WAIT_POLL_TIMEOUT = 5.0
+_UNCHANGED: Any = object()
 
 
 class JobClient:
-    """Speaks to a cluster. It is cheap, connects when it is used, and any number of threads may share one.
+    """A client for one cluster. It is cheap to create, connects on first use and is thread-safe.
 
-    Where the JobTrackers are is taken from RAFTSMAN_ADDR, else from `access`. Each call is repeated at the next JobTracker
-    until one answers, for `patience` seconds, and is done once.
+    `addresses` is a comma-separated list of JobTrackers. It defaults to `access.addresses`, and then to RAFTSMAN_ADDR.
+    `node_group` is the default node group of submitted jobs. A call is retried on the next JobTracker until one responds,
+    for at most `request_timeout` seconds. Retries are idempotent, so a call takes effect at most once.
     """
 
+    @overload
     def __init__(
         self,
         addresses: str | None = None,
         *,
         node_group: str = "default",
         identity: str | None = None,
-        patience: float = 30.0,
+        request_timeout: float = 30.0,
+        access: Access | None = None,
+    ) -> None: ...
+    @overload
+    def __init__(
+        self,
+        addresses: str | None = None,
+        *,
+        node_group: str = ...,
+        identity: str | None = None,
+        patience: float,
+        access: Access | None = None,
+    ) -> None: ...
+    @_aliases.keyword_aliases(patience="request_timeout")
+    def __init__(
+        self,
+        addresses: str | None = None,
+        *,
+        node_group: str = "default",
+        identity: str | None = None,
+        request_timeout: float = 30.0,
         access: Access | None = None,
     ) -> None:
-        access = _access(addresses, access)
-        self._own_link = Link(access)
+        access = _merge_access(addresses, access)
+        self._own_transport = Transport(access)
         self._has_address, self._created_under = bool(access.addresses), _redirect.current()
         self.node_group = node_group
         self.identity = identity or f"client-{uuid.uuid4().hex[:16]}"
-        self.patience = patience
+        self.request_timeout = request_timeout
+
+    @property
+    def patience(self) -> float:
+        """@private The released name of `request_timeout`."""
+        return self.request_timeout
+
+    @patience.setter
+    def patience(self, seconds: float) -> None:
+        self.request_timeout = seconds
 
     def submit(
         self, kind: Kind, payload: Any = None, *, request_id: str | None = None, **options: Unpack[JobOptions]
     ) -> JobHandle:
-        """Submits a job; `JobOptions` has what can be said about it.
+        """Submits a job. `JobOptions` describes the options.
 
             job = client.submit("order.ship", {"order_id": 7}, node_group="trade", max_retries=3)
 
-        The kind may also be a function of a TaskTracker. Within 24 hours a call with the same `request_id` is done once.
+        `kind` may also be a function that is registered with a TaskTracker. Calls with the same `request_id` within 24 hours
+        submit the job only once.
         """
-        job = self._job(Job(kind, payload, **options))
-        told = self._change("jobs", body=job, request_id=request_id)
-        return self._submitted(told)
+        job = self._encode_job(Job(kind, payload, **options))
+        response = self._mutate("jobs", body=job, request_id=request_id)
+        return self._handle_for(response)
 
     def cron(self, kind: Kind, expression: str, payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:
-        """Runs a job at each instant of an expression.
+        """Submits a job that runs on a cron schedule.
 
             client.cron("report", "0 0 2 * * ?", task_id="nightly", time_zone="Asia/Shanghai")
 
-        A program may say so at each start: with a task id the live job becomes what is said here.
+        With a `task_id`, this is safe to call at every startup, because it replaces the active job with that task id.
         """
-        given: JobOptions = {"on_conflict": "REPLACE", **options, "cron": expression}
-        return self.submit(kind, payload, **given)
+        cron_options: JobOptions = {"on_conflict": "REPLACE", **options, "cron": expression}
+        return self.submit(kind, payload, **cron_options)
 
-    def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[JobHandle | Refused]:
-        """Submits up to 10,000 jobs in one call; each has its own answer, in their order."""
-        body = {"jobs": [self._job(job) for job in jobs]}
+    def submit_many(self, jobs: Iterable[Job], *, request_id: str | None = None) -> list[JobHandle | Rejected]:
+        """Submits up to 10,000 jobs in one call. Returns a handle or a `Rejected` error for each job, in the same order."""
+        body = {"jobs": [self._encode_job(job) for job in jobs]}
         if not body["jobs"]:
             return []
-        told = self._change("jobs", "batch", body=body, request_id=request_id)
+        response = self._mutate("jobs", "batch", body=body, request_id=request_id)
         return [
-            refusal_in_batch(one.get("refusal", {})) if one["outcome"] == "REFUSED" else self._submitted(one)
-            for one in told["results"]
+            batch_rejection(result.get("refusal", {})) if result["outcome"] == "REFUSED" else self._handle_for(result)
+            for result in response["results"]
         ]
 
     def job(self, job_id: str) -> JobHandle:
-        """A job by its id, such as `42.0`. The cluster is not asked."""
+        """Returns a handle for a job id, such as `42.0`, without contacting the cluster."""
         return JobHandle(self, job_id)
 
     def task(self, task_id: str, node_group: str | None = None) -> JobHandle:
-        """The live job with a task id, else the last one that had it."""
+        """Returns the active job with this task id or, if there is none, the most recent job that had it."""
         return JobHandle(self, self._read("groups", node_group or self.node_group, "tasks", task_id)["job"]["job_id"])
 
     def jobs(self, **filters: Any) -> Iterator[JobInfo]:
-        """Lists jobs, page by page: `client.jobs(node_group="trade", states=["READY", "DEAD"])`.
+        """Iterates over jobs, fetching pages as needed: `client.jobs(node_group="trade", states=["READY", "DEAD"])`.
 
-        The filters are those of `GET /v1/jobs`, such as `kind`, `task_id_prefix`, `queue`, `newest_first`.
+        The filters are those of `GET /v1/jobs`, such as `kind`, `task_id_prefix`, `queue` and `newest_first`.
         """
         token: str | None = None
         while True:
-            asked = {name: _in_query(value) for name, value in filters.items()}
-            told = self._ask("GET", path("jobs") + query(**{"page_size": 200, **asked, "page_token": token}))
-            yield from (JobInfo.of(job) for job in told["jobs"])
-            token = told.get("next_page_token")
+            parameters = {name: _query_value(value) for name, value in filters.items()}
+            response = self._request("GET", path("jobs") + query(**{"page_size": 200, **parameters, "page_token": token}))
+            yield from (JobInfo.of(job) for job in response["jobs"])
+            token = response.get("next_page_token")
             if not token:
                 return
 
     def listen(self, group: str, handler: Callable[[Feedback], Any], *, concurrency: int = 8) -> Listener:
-        """Hears how the runs ended whose jobs were submitted with `feedback=group`, in threads of its own.
+        """Calls `handler` in background threads with the result of each run whose job was submitted with `feedback=group`.
 
-            with client.listen("shop", book): ...        # or client.listen("shop", book).run()
+            with client.listen("shop", record): ...        # or client.listen("shop", record).run()
 
-        What the handler raises is a failure: the feedback comes again, later and perhaps to another member of the group.
+        If the handler raises, the feedback is delivered again later, possibly to another member of the group.
         """
-        return Listener(self._link, group, self.identity, handler, concurrency)
+        return Listener(self._transport, group, self.identity, handler, concurrency)
 
     def close(self) -> None:
-        """Closes its connections; it opens new ones when it is used again."""
-        self._own_link.close()
+        """Closes the client's connections. The client reconnects if it is used again."""
+        self._own_transport.close()
 
     def __enter__(self) -> JobClient:
         return self
@@ -126,36 +158,38 @@ class JobClient:
         self.close()
 
     @property
-    def _link(self) -> Link:
+    def _transport(self) -> Transport:
         """A client without an explicit address follows a test cluster that started after it was created."""
         test_cluster = _redirect.current()
         if test_cluster is None or self._has_address or test_cluster is self._created_under:
-            return self._own_link
+            return self._own_transport
         return test_cluster
 
-    def _submitted(self, result: dict[str, Any]) -> JobHandle:
+    _link = _transport  # Used by benches/sdk_python.py.
+
+    def _handle_for(self, result: dict[str, Any]) -> JobHandle:
         return JobHandle(self, result["job_id"], result["outcome"], result["revision"], result.get("unchanged", False))
 
-    def _job(self, job: Job) -> dict[str, Any]:
-        kind, of_function = named(job.kind)
-        made: JobOptions = {"node_group": self.node_group, "task_id": uuid.uuid4().hex, **of_function}
-        given = write_payload(job.payload, job.options.get("content_type"))
-        return {"kind": kind, **spec({**made, **job.options}), **given}
+    def _encode_job(self, job: Job) -> dict[str, Any]:
+        kind, function_options = resolve_kind(job.kind)
+        defaults: JobOptions = {"node_group": self.node_group, "task_id": uuid.uuid4().hex, **function_options}
+        payload_fields = write_payload(job.payload, job.options.get("content_type"))
+        return {"kind": kind, **encode_options({**defaults, **job.options}), **payload_fields}
 
-    def _ask(self, method: str, where: str, body: dict[str, Any] | None = None, **how: Any) -> dict[str, Any]:
-        told: dict[str, Any] = self._link.call(method, where, body, patience=self.patience, **how).value
-        return told
+    def _request(self, method: str, target: str, body: dict[str, Any] | None = None, **call_options: Any) -> dict[str, Any]:
+        response: dict[str, Any] = self._transport.call(method, target, body, timeout=self.request_timeout, **call_options).value
+        return response
 
     def _read(self, *parts: str) -> dict[str, Any]:
-        return self._ask("GET", path(*parts))
+        return self._request("GET", path(*parts))
 
-    def _change(self, *parts: str, body: dict[str, Any], request_id: str | None = None) -> dict[str, Any]:
-        return self._ask("POST", path(*parts), body, changes=True, request_id=request_id or uuid.uuid4().hex)
+    def _mutate(self, *parts: str, body: dict[str, Any], request_id: str | None = None) -> dict[str, Any]:
+        return self._request("POST", path(*parts), body, mutates=True, request_id=request_id or uuid.uuid4().hex)
 
 
 @dataclass(frozen=True)
 class JobInfo:
-    """A job as the cluster has it. `all` is everything, as the HTTP API tells it."""
+    """The state of a job in the cluster. `all` holds the complete job as the HTTP API returns it."""
 
     job_id: str
     task_id: str
@@ -168,18 +202,19 @@ class JobInfo:
     all: dict[str, Any] = field(repr=False)
 
     @staticmethod
-    def of(told: dict[str, Any]) -> JobInfo:
-        """Of a `StoredJob`."""
-        job, run = told["spec"], told.get("run", {})
+    @_aliases.keyword_aliases(told="data")
+    def of(data: dict[str, Any]) -> JobInfo:
+        """Parses a `StoredJob` of the HTTP API."""
+        job, run = data["spec"], data.get("run", {})
         return JobInfo(
-            told["job_id"], job["task_id"], job["node_group"], job["kind"], told["state"], told["revision"],
-            read_instant(told.get("next_time")), run.get("error", ""), told,
+            data["job_id"], job["task_id"], job["node_group"], job["kind"], data["state"], data["revision"],
+            parse_timestamp(data.get("next_time")), run.get("error", ""), data,
         )  # fmt: skip
 
 
 @dataclass(frozen=True)
 class LogLine:
-    """A line of the job log: `type` is `BIZ` for what the job's code wrote."""
+    """An entry in the job log. `type` is `BIZ` for a line that the job's own code logged."""
 
     time: datetime | None
     level: str
@@ -189,8 +224,8 @@ class LogLine:
 
 
 @dataclass(frozen=True)
-class Ended:
-    """How a job ended: the result or the error of its last run, and how often that was tried."""
+class JobResult:
+    """A finished job's final state, with the result or error of its last run and that run's number of attempts."""
 
     state: str
     result_bytes: bytes = field(repr=False)
@@ -198,20 +233,27 @@ class Ended:
     attempts: int
 
     @staticmethod
-    def of(told: dict[str, Any]) -> Ended:
-        """Of the answer to a wait."""
-        run = told.get("run", {})
-        return Ended(told["state"], _values.exact(run, "result"), run.get("error", ""), len(run.get("attempts", [])))
+    @_aliases.keyword_aliases(told="data")
+    def of(data: dict[str, Any]) -> JobResult:
+        """Parses the response of `GET /v1/jobs/{job_id}/result`."""
+        run = data.get("run", {})
+        return JobResult(
+            data["state"], _serialization.decode_field(run, "result"), run.get("error", ""), len(run.get("attempts", []))
+        )
+
+
+Ended = JobResult
+"""@private The released name of `JobResult`."""
 
 
 @dataclass(frozen=True)
 class JobHandle:
-    """A job in the cluster.
+    """A reference to a job in the cluster.
 
-    After a submit `outcome` is `ACCEPTED`, `EXISTS` or `REPLACED`. What acts on the job answers what that achieved, in the
-    words of the product, such as `CANCEL_REQUESTED`.
+    After a submission, `outcome` is `ACCEPTED`, `EXISTS` or `REPLACED`. `unchanged` is true if the outcome is `REPLACED` but
+    an identical periodic job existed, so nothing changed.
 
-    `unchanged` is true if the outcome is `REPLACED` but an identical periodic job existed, so nothing changed.
+    Methods that change the job return the outcome that the API reports, such as `CANCEL_REQUESTED`.
     """
 
     client: JobClient = field(repr=False, compare=False)
@@ -225,113 +267,133 @@ class JobHandle:
     @overload
     def result(self, timeout: float | None = None, *, returns: type[T]) -> T: ...
     def result(self, timeout: float | None = None, *, returns: Any = Any) -> Any:
-        """Waits for the end and gives what the job returned, as a `returns` if one is given.
+        """Waits for the job to finish and returns its result, converted to the type `returns` if one is given.
 
-        Raises `JobFailed` if it did not succeed, and `NotFinished` if the timeout (seconds) comes first.
+        Raises `JobFailed` if the job did not succeed, and `NotFinished` if it is still active after `timeout` seconds.
         """
         return self._result_of(self.wait(timeout), returns)
 
-    def _result_of(self, ended: Ended, returns: Any) -> Any:
-        if ended.state != "SUCCEEDED":
-            raise JobFailed(self.id, ended.state, ended.error, ended.attempts)
+    def _result_of(self, job_result: JobResult, returns: Any) -> Any:
+        if job_result.state != "SUCCEEDED":
+            raise JobFailed(self.id, job_result.state, job_result.error, job_result.attempts)
         try:
-            return _values.read(ended.result_bytes, returns)
+            return _serialization.read(job_result.result_bytes, returns)
         except UnreadableValue as error:
-            raise UnreadableValue(f"the result of job {self.id} cannot be read: {error}") from None
+            raise UnreadableValue(f"cannot decode the result of job {self.id}: {error}") from None
 
-    def wait(self, timeout: float | None = None) -> Ended:
-        """Waits for the end, however that is. Raises `NotFinished` if the timeout (seconds) comes first."""
+    def wait(self, timeout: float | None = None) -> JobResult:
+        """Waits for the job to finish in any state. Raises `NotFinished` if it is still active after `timeout` seconds."""
         return self._wait(timeout, None)
 
-    def _wait(self, timeout: float | None, cancellation: Cancellation | None) -> Ended:
-        until = float("inf") if timeout is None else time.monotonic() + timeout
-        state = "not known"
+    def _wait(self, timeout: float | None, cancellation: Cancellation | None) -> JobResult:
+        deadline = float("inf") if timeout is None else time.monotonic() + timeout
+        state = "unknown"
         while True:
-            left = max(until - time.monotonic(), 0.001)
-            hold = min(left, _HOLD)
-            where = path("jobs", self.id, "result") + query(timeout=f"{max(round(hold * 1000), 1)}ms")
-            how: Any = {"patience": min(self.client.patience, left + 1), "answer_within": hold + ANSWER_WITHIN}
+            remaining = max(deadline - time.monotonic(), 0.001)
+            poll_timeout = min(remaining, _WAIT_POLL_TIMEOUT)
+            target = path("jobs", self.id, "result") + query(timeout=f"{max(round(poll_timeout * 1000), 1)}ms")
+            call_options: Any = {
+                "timeout": min(self.client.request_timeout, remaining + 1),
+                "attempt_timeout": poll_timeout + ATTEMPT_TIMEOUT,
+            }
             try:
-                told = self.client._link.call("GET", where, given_up=cancellation, **how).value
-                if told["done"]:
-                    return Ended.of(told)
-                state = told["state"]
-            except NotDone:
-                if time.monotonic() < until:
+                response = self.client._transport.call("GET", target, abort=cancellation, **call_options).value
+                if response["done"]:
+                    return JobResult.of(response)
+                state = response["state"]
+            except NotApplied:
+                if time.monotonic() < deadline:
                     raise
-            if time.monotonic() >= until:
-                text = f"job {self.id} has not ended after {timeout} s; it is {state} and goes on, so ask again"
+            if time.monotonic() >= deadline:
+                text = f"job {self.id} did not finish within {timeout} s (state: {state}); it was not cancelled, so wait again"
                 raise NotFinished(text, reason="DEADLINE_EXCEEDED", retryable=True)
 
     def info(self) -> JobInfo:
-        """What the cluster has of it."""
+        """Returns the job's current state."""
         return JobInfo.of(self.client._read("jobs", self.id)["job"])
 
     def logs(self) -> Iterator[LogLine]:
-        """Its job log: what happened to it, and what its code wrote."""
+        """Iterates over the job log, which holds the job's events and the lines that its code logged."""
         token: str | None = None
         while True:
-            where = path("jobs", self.id, "logs") + query(page_size=1000, page_token=token)
-            told = self.client._ask("GET", where)
-            for line in told["entries"]:
-                at = read_instant(line.get("time"))
-                yield LogLine(at, line["level"], line["type"], line.get("text", ""), line.get("run_id", ""))
-            token = told.get("next_page_token")
+            target = path("jobs", self.id, "logs") + query(page_size=1000, page_token=token)
+            response = self.client._request("GET", target)
+            for line in response["entries"]:
+                logged_at = parse_timestamp(line.get("time"))
+                yield LogLine(logged_at, line["level"], line["type"], line.get("text", ""), line.get("run_id", ""))
+            token = response.get("next_page_token")
             if not token:
                 return
 
     def cancel(self, reason: str = "") -> str:
-        """Ends the job. CANCELLED: nothing of it runs or will. CANCEL_REQUESTED: what executes was told to stop."""
-        return self._act("cancel", reason)
+        """Cancels the job.
+
+        Returns `CANCELLED` if nothing is running or will run, and `CANCEL_REQUESTED` if an execution was asked to stop.
+        """
+        return self._perform("cancel", reason)
 
     def terminate(self, reason: str = "", *, run_id: str | None = None) -> str:
-        """Stops what it executes, or one run; later instants come."""
+        """Stops the job's current run, or the run `run_id`. Later scheduled runs still take place."""
         run = run_id or self.info().all.get("run", {}).get("run_id")
         if not run:
             return "NOT_EXECUTING"
         job_id, _, number = run.partition("/")
-        answer: str = self.client._change("jobs", job_id, "runs", number, "terminate", body=_because(reason))["outcome"]
-        return answer
+        outcome: str = self.client._mutate("jobs", job_id, "runs", number, "terminate", body=_reason_field(reason))["outcome"]
+        return outcome
 
     def suspend(self, reason: str = "") -> str:
-        """What executes ends by itself, nothing else starts until the job is resumed."""
-        return self._act("suspend", reason)
+        """Suspends the job. Running executions finish, but nothing else starts until the job is resumed."""
+        return self._perform("suspend", reason)
 
     def resume(self, reason: str = "") -> str:
-        """Lets a suspended job go on."""
-        return self._act("resume", reason)
+        """Resumes a suspended job."""
+        return self._perform("resume", reason)
 
     def trigger(self, reason: str = "") -> str:
-        """Runs it now, whatever its schedule says."""
-        return self._act("trigger", reason)
+        """Runs the job now, regardless of its schedule."""
+        return self._perform("trigger", reason)
 
     def retry(self, reason: str = "") -> str:
-        """Runs its last dead run again."""
-        return self._act("retry", reason)
+        """Retries the job's last dead run."""
+        return self._perform("retry", reason)
 
-    def update(self, *, payload: Any = _AS_IT_IS, revision: int = 0, reason: str = "", **options: Unpack[JobOptions]) -> str:
-        """Changes what is named here and nothing else: `job.update(cron="0 0 3 * * ?", priority=5)`.
+    @overload
+    def update(
+        self, *, payload: Any = ..., expected_revision: int = 0, reason: str = "", **options: Unpack[JobOptions]
+    ) -> str: ...
+    @overload
+    def update(self, *, payload: Any = ..., revision: int, reason: str = "", **options: Unpack[JobOptions]) -> str: ...
+    @_aliases.keyword_aliases(revision="expected_revision")
+    def update(
+        self, *, payload: Any = _UNCHANGED, expected_revision: int = 0, reason: str = "", **options: Unpack[JobOptions]
+    ) -> str:
+        """Changes only the given settings: `job.update(cron="0 0 3 * * ?", priority=5)`.
 
-        With a `revision` only if the job still has that; else the answer is REVISION_CONFLICT.
+        If `expected_revision` is not 0 and the job has another revision, nothing changes and the outcome is
+        `REVISION_CONFLICT`.
         """
-        given = {} if payload is _AS_IT_IS else write_payload(payload, options.get("content_type"))
-        body = {"job": {**spec(options), **given}, "expected_revision": revision, **_because(reason)}
-        answer: str = self.client._change("jobs", self.id, "update", body=body)["outcome"]
-        return answer
+        payload_fields = {} if payload is _UNCHANGED else write_payload(payload, options.get("content_type"))
+        body = {
+            "job": {**encode_options(options), **payload_fields},
+            "expected_revision": expected_revision,
+            **_reason_field(reason),
+        }
+        outcome: str = self.client._mutate("jobs", self.id, "update", body=body)["outcome"]
+        return outcome
 
-    def _act(self, act: str, reason: str) -> str:
-        answer: str = self.client._change("jobs", self.id, act, body=_because(reason))["outcome"]
-        return answer
+    def _perform(self, operation: str, reason: str) -> str:
+        outcome: str = self.client._mutate("jobs", self.id, operation, body=_reason_field(reason))["outcome"]
+        return outcome
 
 
-def _because(reason: str) -> dict[str, Any]:
+def _reason_field(reason: str) -> dict[str, Any]:
     return {"reason": reason} if reason else {}
 
 
-def _in_query(value: Any) -> Any:
+def _query_value(value: Any) -> Any:
     return str(value).lower() if isinstance(value, bool) else value
 
 
-def _access(addresses: str | None, access: Access | None) -> Access:
+def _merge_access(addresses: str | None, access: Access | None) -> Access:
     access = access or Access()
     return Access(**{**access.__dict__, "addresses": addresses or access.addresses})

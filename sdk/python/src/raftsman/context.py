@@ -1,4 +1,4 @@
-"""What the code of a job is told about its execution, and what it may tell back."""
+"""The API for job code: the context of an execution, and the exceptions that control its outcome."""
 
 from __future__ import annotations
 
@@ -7,33 +7,36 @@ import threading
 from datetime import datetime
 from typing import Any
 
-from . import _values
-from ._journal import Journal, current
-from ._spans import Span, read_instant
+from . import _serialization
+from ._job_log import JobLogBuffer, current
+from ._time_format import Duration, parse_timestamp
 
 
 class Failed(Exception):
-    """Raise it when the job has failed for good: EXECUTE_FAILED, without a retry."""
+    """Raise this to fail the job permanently. The outcome is EXECUTE_FAILED, and the run is not retried."""
 
 
 class Later(Exception):
-    """Raise it when the job is to come again: EXECUTE_LATER, `after` a span or the job's own delay, if it has retries left."""
+    """Raise this to retry the job later, if it has retries left. The outcome is EXECUTE_LATER.
 
-    def __init__(self, why: str = "", after: Span | None = None) -> None:
+    `after` is the delay: seconds, a `timedelta` or a string such as `"5 min"`. It defaults to the job's retry delay.
+    """
+
+    def __init__(self, why: str = "", after: Duration | None = None) -> None:
         super().__init__(why)
         self.after = after
 
 
 class Stopped(Exception):
-    """Raised in a job that was told to stop. Clean up and let it pass."""
+    """Raised in a job that has been asked to stop. Clean up, and let the exception propagate."""
 
 
 class Killed(BaseException):
     """Raised in a job that is still running one grace period after `Stopped`. `except Exception` does not catch it."""
 
 
-class _Logger(logging.LoggerAdapter):  # type: ignore[type-arg]  # It takes none before Python 3.11.
-    """Marks its records with their job, so that threads of the job may log too."""
+class _Logger(logging.LoggerAdapter):  # type: ignore[type-arg]  # LoggerAdapter is not generic before Python 3.11.
+    """Tags each record with its job, so that threads that the job starts can also write to the job log."""
 
     def process(self, msg: Any, kwargs: Any) -> tuple[Any, Any]:
         kwargs["extra"] = {**kwargs.get("extra", {}), "raftsman_job": (self.extra or {})["raftsman_job"]}
@@ -41,102 +44,110 @@ class _Logger(logging.LoggerAdapter):  # type: ignore[type-arg]  # It takes none
 
 
 class JobContext:
-    """One execution of a job, as its code sees it."""
+    """The context of one execution, which is passed to the job's function."""
 
-    def __init__(self, told: dict[str, Any], journal: Journal) -> None:
-        self._told, self._journal = told, journal
+    def __init__(self, push: dict[str, Any], log_buffer: JobLogBuffer) -> None:
+        self._push, self._job_log = push, log_buffer
         self._stop = threading.Event()
         self._reason = ""
-        self._heard = False
-        #: The job's texts beside its payload.
-        self.params: dict[str, str] = told.get("params", {})
-        #: The payload as it came; the function is given it by its type.
-        self.payload: bytes = _values.exact(told, "payload")
+        self._stop_observed = False
+        #: The job's string parameters.
+        self.params: dict[str, str] = push.get("params", {})
+        #: The raw payload. The function's payload parameter receives the decoded value.
+        self.payload: bytes = _serialization.decode_field(push, "payload")
 
     @property
     def fencing_token(self) -> int:
-        """A number that only grows: hand it to what the job writes to, and let that refuse a smaller one than it has seen."""
-        return int(self._told["execution"])
+        """A number that increases with every execution.
+
+        Pass it to the systems that the job writes to, and have them reject a token lower than the highest that they have
+        seen.
+        """
+        return int(self._push["execution"])
 
     @property
     def job_id(self) -> str:
-        """Such as `42.0`."""
-        return str(self._told.get("job_id", ""))
+        """The job id, such as `42.0`."""
+        return str(self._push.get("job_id", ""))
 
     @property
     def run_id(self) -> str:
-        """Such as `42.0/3`: the same for each retry."""
-        return str(self._told.get("run_id", ""))
+        """The run id, such as `42.0/3`. It stays the same across retries."""
+        return str(self._push.get("run_id", ""))
 
     @property
     def task_id(self) -> str:
-        """The submitter's name of the job."""
-        return str(self._told.get("task_id", ""))
+        """The id that the submitter chose for the job."""
+        return str(self._push.get("task_id", ""))
 
     @property
     def node_group(self) -> str:
         """The job's node group."""
-        return str(self._told.get("node_group", ""))
+        return str(self._push.get("node_group", ""))
 
     @property
     def kind(self) -> str:
         """The job's kind."""
-        return str(self._told.get("kind", ""))
+        return str(self._push.get("kind", ""))
 
     @property
     def content_type(self) -> str:
         """The payload's media type."""
-        return str(self._told.get("content_type", ""))
+        return str(self._push.get("content_type", ""))
 
     @property
     def attempt(self) -> int:
-        """Which attempt at the run this is, from 1."""
-        return int(self._told.get("attempt", 1))
+        """The attempt number within the run, starting at 1."""
+        return int(self._push.get("attempt", 1))
 
     @property
     def planned_time(self) -> datetime | None:
-        """When the run was due; the same for each retry."""
-        return read_instant(self._told.get("planned_time"))
+        """The run's scheduled time. It stays the same across retries."""
+        return parse_timestamp(self._push.get("planned_time"))
 
     @property
     def trace(self) -> dict[str, str]:
-        """`traceparent` and `tracestate` of the submit, if it had some."""
-        return dict(self._told.get("trace", {}))
+        """The `traceparent` and `tracestate` of the submission, if it had a trace context."""
+        return dict(self._push.get("trace", {}))
 
     @property
     def logger(self) -> logging.LoggerAdapter[Any]:
-        """Writes into the job log, as does every other logger that is used inside a job."""
+        """A logger that writes to the job log. Any other logger that is used inside a job also writes to it."""
         logger = logging.getLogger("raftsman.job")
         if logger.level == logging.NOTSET:
             logger.setLevel(logging.INFO)
         return _Logger(logger, {"raftsman_job": self})
 
     def log(self, level: str, text: str) -> None:
-        """Writes a line into the job log alone. The level is DEBUG, INFO, WARN or ERROR."""
-        self._journal.line(level, text)
+        """Writes a line to the job log only, bypassing `logging`. The level is DEBUG, INFO, WARN or ERROR."""
+        self._job_log.add_line(level, text)
 
     def progress(self, done: float, total: int | None = None) -> None:
-        """How far it is: a part of 1, such as 0.4, or so many of a total."""
+        """Reports progress, either as a fraction such as 0.4 or as `done` out of `total` units."""
         if total is None:
             done, total = round(min(max(done, 0), 1) * 100), 100
-        self._journal.progress(int(done), int(total))
+        self._job_log.progress(int(done), int(total))
 
     @property
     def cancelled(self) -> bool:
-        """Whether it is to stop: somebody said so, its time is up, or the TaskTracker is cut off from the cluster or ends."""
+        """Whether the job should stop.
+
+        This becomes true after a cancellation, a termination or the run timeout, and when the TaskTracker loses contact with
+        the cluster or its drain timeout expires.
+        """
         if self._stop.is_set():
-            self._heard = True
-        return self._heard
+            self._stop_observed = True
+        return self._stop_observed
 
     @property
     def stop_reason(self) -> str:
-        """Why it is to stop, for people."""
+        """A human-readable reason why the job should stop. Empty unless `cancelled` is true."""
         return self._reason if self.cancelled else ""
 
     def sleep(self, seconds: float) -> None:
-        """Waits, and raises `Stopped` as soon as the job is to stop."""
+        """Sleeps for `seconds`, and raises `Stopped` as soon as the job is asked to stop."""
         if self._stop.wait(seconds):
-            self._heard = True
+            self._stop_observed = True
             raise Stopped(self._reason)
 
     def __repr__(self) -> str:
@@ -144,5 +155,5 @@ class JobContext:
 
 
 def current_job() -> JobContext | None:
-    """The job inside which this is called, else `None`."""
+    """Returns the context of the job that is calling, or `None` outside a job."""
     return current.get()

@@ -1,4 +1,4 @@
-"""A cluster on this machine for tests and first steps: the `raftsman` program in its mode `dev`."""
+"""A local cluster for tests and experiments, which runs `raftsman dev` as a subprocess."""
 
 from __future__ import annotations
 
@@ -11,86 +11,90 @@ from typing import Any
 
 from . import _redirect
 from ._access import Access
-from ._link import Link
+from ._transport import Transport
 from .client import JobClient
 
-_READY_WITHIN = 30.0
-_STOPS_WITHIN = 10.0
+_START_TIMEOUT = 30.0
+_STOP_TIMEOUT = 10.0
 
 
-class NoBinary(Exception):
-    """There is no `raftsman` to start; the text says where it is looked for."""
+class BinaryNotFound(Exception):
+    """The `raftsman` executable was not found in RAFTSMAN_BINARY or PATH."""
+
+
+NoBinary = BinaryNotFound
+"""@private The released name of `BinaryNotFound`."""
 
 
 class DevCluster:
-    """JobTrackers in one process, with throw-away data. They end with the `with` block.
+    """A context manager that runs a cluster of JobTrackers in one subprocess, with temporary data.
 
-    The program is RAFTSMAN_BINARY, else `raftsman` of the PATH. Meanwhile RAFTSMAN_ADDR names the cluster, so that a
-    `JobClient()` or `TaskTracker()` anywhere in this process finds it. A client that already exists, such as a module-level
-    one, uses it too, unless that client was given an address.
+    The executable is RAFTSMAN_BINARY, or otherwise `raftsman` in PATH. Inside the `with` block, RAFTSMAN_ADDR points to the
+    cluster, so that every new `JobClient()` or `TaskTracker()` in this process uses it. A client that already exists, such
+    as a module-level one, uses it too, unless that client was given an address.
     """
 
     def __init__(self, nodes: int = 1) -> None:
         self._nodes = nodes
         self._process: subprocess.Popen[str] | None = None
-        self._before: dict[str, str] = {}
-        self._link: Link | None = None
-        #: `host:port` of each JobTracker, with commas between.
+        self._saved_environment: dict[str, str] = {}
+        self._transport: Transport | None = None
+        #: The comma-separated `host:port` addresses of the JobTrackers.
         self.addresses = ""
 
     def client(self, **options: Any) -> JobClient:
-        """A JobClient of this cluster."""
+        """Returns a `JobClient` for this cluster."""
         return JobClient(self.addresses, **options)
 
     def __enter__(self) -> DevCluster:
         program = os.environ.get("RAFTSMAN_BINARY") or shutil.which("raftsman")
         if not program or not shutil.which(program):
-            raise NoBinary(f"no cluster: {program or 'raftsman'} is no program; name it in RAFTSMAN_BINARY or have it in PATH")
-        self._before = {name: value for name, value in os.environ.items() if name.startswith("RAFTSMAN_")}
-        # What is said about another cluster does not hold for this one.
-        for name in set(self._before) - {"RAFTSMAN_BINARY"}:
+            raise BinaryNotFound(f"executable {program or 'raftsman'} not found; name it in RAFTSMAN_BINARY or add it to PATH")
+        self._saved_environment = {name: value for name, value in os.environ.items() if name.startswith("RAFTSMAN_")}
+        # Settings for another cluster, such as its token, must not apply to this one.
+        for name in set(self._saved_environment) - {"RAFTSMAN_BINARY"}:
             del os.environ[name]
         command = [program, "dev", "--port", "0", "--nodes", str(self._nodes)]
         self._process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, encoding="utf-8")
-        late = threading.Timer(_READY_WITHIN, self._process.kill)
-        late.start()
+        watchdog = threading.Timer(_START_TIMEOUT, self._process.kill)
+        watchdog.start()
         try:
-            self.addresses = self._read()
+            self.addresses = self._read_addresses()
         except BaseException:
             self.__exit__()
             raise
         finally:
-            late.cancel()
+            watchdog.cancel()
         os.environ["RAFTSMAN_ADDR"] = self.addresses
-        self._link = Link(Access(self.addresses))
-        _redirect.add(self._link)
+        self._transport = Transport(Access(self.addresses))
+        _redirect.add(self._transport)
         return self
 
     def __exit__(self, *_: object) -> None:
-        if self._link:
-            _redirect.remove(self._link)
-            self._link = None
+        if self._transport:
+            _redirect.remove(self._transport)
+            self._transport = None
         process = self._process
         if process:
             process.terminate()
             try:
-                process.wait(_STOPS_WITHIN)
+                process.wait(_STOP_TIMEOUT)
             except subprocess.TimeoutExpired:
                 process.kill()
                 process.wait()
             if process.stdout:
                 process.stdout.close()
         os.environ.pop("RAFTSMAN_ADDR", None)
-        os.environ.update(self._before)
+        os.environ.update(self._saved_environment)
 
-    def _read(self) -> str:
-        """What it says as soon as it works."""
+    def _read_addresses(self) -> str:
+        """Waits for the startup banner and returns the JobTracker addresses in it."""
         assert self._process and self._process.stdout
-        said = ""
+        output = ""
         for line in self._process.stdout:
-            said += line
+            output += line
             if line.strip().startswith("JobTrackers"):
                 addresses = re.findall(r"\S+:\d+", line)
             if line.strip().startswith("Data"):
                 return ",".join(addresses)
-        raise RuntimeError(f"the cluster did not start; it said: {said or 'nothing'}")
+        raise RuntimeError(f"the cluster failed to start; its output was: {output or '(empty)'}")

@@ -1,4 +1,4 @@
-"""What can go wrong with a call, named by what its caller can do next."""
+"""The SDK's exceptions. Each type indicates how the caller should react."""
 
 from __future__ import annotations
 
@@ -7,30 +7,31 @@ from typing import Any
 
 _TOKEN_SECRET = re.compile(r"(rft_[^_\s]+_)[0-9A-Fa-f]{8,}")
 
-#: What to do about a reason, in the words of a Python program; the other reasons say it in their message.
-_CURES = {
-    "UNAUTHENTICATED": "name the file with your token in RAFTSMAN_TOKEN_FILE",
-    "PERMISSION_DENIED": "ask an admin for a token that may do this",
+#: Hints that are appended to error messages, by reason. The messages of the other reasons already state the fix.
+_HINTS = {
+    "UNAUTHENTICATED": "set RAFTSMAN_TOKEN_FILE to the file that contains your token",
+    "PERMISSION_DENIED": "ask an admin for a token with the required permission",
     "JOB_NOT_FOUND": "finished jobs are removed by age and by count; see `raftsman cluster limits`",
     "RUN_NOT_FOUND": "finished runs are removed by age and by count; see `raftsman cluster limits`",
-    "JOB_EXISTS": "cancel it, take another task_id, or submit with on_conflict='REPLACE'",
-    "REVISION_CONFLICT": "read the job, and decide anew on what it is now",
-    "IDEMPOTENCY_MISMATCH": "give each new call a new request_id",
-    "REQUEST_TOO_LARGE": "send it in smaller calls",
-    "NO_JOBTRACKER": "check RAFTSMAN_ADDR and that the JobTrackers run",
-    "NO_LEADER": "if it lasts, `raftsman cluster status` tells which JobTrackers are missing",
+    "JOB_EXISTS": "cancel the existing job, use another task_id, or submit with on_conflict='REPLACE'",
+    "REVISION_CONFLICT": "read the job again and retry with its current revision",
+    "IDEMPOTENCY_MISMATCH": "use a new request_id for each distinct request",
+    "REQUEST_TOO_LARGE": "split it into smaller requests",
+    "NO_JOBTRACKER": "check RAFTSMAN_ADDR and that the JobTrackers are running",
+    "NO_LEADER": "if this persists, run `raftsman cluster status` to see which JobTrackers are down",
     "NOT_INITIALIZED": "run `raftsman cluster init` once",
-    "BUSY": "call again later",
-    "DISK_LOW": "free space on the JobTrackers' disks",
-    "IDENTITY_IN_USE": "give each TaskTracker an identity of its own, or stop the other one",
+    "BUSY": "retry later",
+    "DISK_LOW": "free up disk space on the JobTrackers",
+    "IDENTITY_IN_USE": "give each TaskTracker a unique identity, or stop the other one",
 }
 
 
 class RaftsmanError(Exception):
-    """Whatever this package raises by itself.
+    """The base class of the SDK's errors.
 
-    `reason` is one of the product's errors, such as `JOB_EXISTS`. `retryable` is whether the same call may be made again as it
-    is. `maybe_done` is whether it may have been done all the same. `fields` has what is wrong with each field.
+    `reason` is one of the reasons in `raftsman help errors`, such as `JOB_EXISTS`. `retryable` is true if the same call can
+    be retried unchanged. `maybe_done` is true if the call may have taken effect despite the error. `fields` maps each
+    invalid field to a description of its problem.
     """
 
     def __init__(
@@ -42,48 +43,51 @@ class RaftsmanError(Exception):
         maybe_done: bool = False,
         fields: dict[str, str] | None = None,
     ) -> None:
-        cure = _CURES.get(reason)
-        super().__init__(redact(f"{message}: {cure}" if cure else message))
+        hint = _HINTS.get(reason)
+        super().__init__(redact(f"{message}; {hint}" if hint else message))
         self.reason = reason
         self.retryable = retryable
         self.maybe_done = maybe_done
         self.fields = {name: redact(problem) for name, problem in (fields or {}).items()}
 
 
-class Refused(RaftsmanError):
-    """Nothing was done: correct the call. `fields` says what is wrong with each."""
+class Rejected(RaftsmanError):
+    """The request was rejected and had no effect. Correct it before retrying; `fields` lists the invalid fields."""
 
 
-class NotAllowed(Refused):
-    """Nothing was done: the caller needs a token, or another one."""
+class NotAllowed(Rejected):
+    """The request was rejected because the token is missing, is invalid or lacks a permission."""
 
 
-class NotFound(Refused):
-    """There is no such job, run or node group, or it is forgotten."""
+class NotFound(Rejected):
+    """The job, run or node group does not exist or has been purged."""
 
 
-class Conflict(Refused):
-    """Nothing was done, since things are not as the caller took them to be: read, and decide anew."""
+class Conflict(Rejected):
+    """The request conflicts with the current state and had no effect. Read the state again before retrying."""
 
 
-class NotDone(RaftsmanError):
-    """No JobTracker could do it in time, and surely nothing was done: call again later."""
+class NotApplied(RaftsmanError):
+    """No JobTracker could handle the request in time, and it certainly had no effect. Retry later."""
 
 
 class OutcomeUnknown(RaftsmanError):
-    """No answer came in time, and it may have been done: call again with the same `request_id`, or read."""
+    """The request may or may not have taken effect. Retry with the same `request_id`, or read the current state."""
 
 
 class NotFinished(RaftsmanError, TimeoutError):
-    """The job did not end in the time that was given. It goes on: ask again, do not submit it again."""
+    """The job did not finish within the timeout. It continues, so wait again instead of resubmitting it."""
 
 
 class JobFailed(RaftsmanError):
-    """The job ended otherwise than with success: `state` says how, `error` why, `attempts` how often it was tried."""
+    """The job finished without succeeding.
+
+    `state` is its final state, `error` the cause and `attempts` the number of attempts.
+    """
 
     def __init__(self, job_id: str, state: str, error: str, attempts: int) -> None:
-        times = "once" if attempts == 1 else f"{attempts} times"
-        super().__init__(f"job {job_id} ended as {state}, tried {times}: {error or 'no error was given'}")
+        count = "1 attempt" if attempts == 1 else f"{attempts} attempts"
+        super().__init__(f"job {job_id} ended as {state} after {count}: {error or 'no error message'}")
         self.job_id = job_id
         self.state = state
         self.error = error
@@ -91,7 +95,7 @@ class JobFailed(RaftsmanError):
 
 
 class UnreadableValue(RaftsmanError, ValueError):
-    """A payload or a result is not what its reader takes it for."""
+    """A payload or result cannot be encoded, or cannot be decoded as the requested type."""
 
 
 class TooManyBlockedJobs(RaftsmanError):
@@ -103,18 +107,25 @@ def redact(text: str) -> str:
     return _TOKEN_SECRET.sub(r"\1***", text)
 
 
-def refusal(reason: str, message: str, *, status: int = 400, fields: dict[str, str] | None = None) -> Refused:
-    """The exception for a refusal by its reason and HTTP status."""
-    kind = {401: NotAllowed, 403: NotAllowed, 404: NotFound, 409: Conflict, 412: Conflict}.get(status, Refused)
+def rejection(reason: str, message: str, *, status: int = 400, fields: dict[str, str] | None = None) -> Rejected:
+    """Returns the exception for a rejected request, based on its reason and HTTP status."""
+    kind = {401: NotAllowed, 403: NotAllowed, 404: NotFound, 409: Conflict, 412: Conflict}.get(status, Rejected)
     return kind(message, reason=reason, fields=fields)
 
 
-#: The refusals of single jobs in a batch have no status of their own.
+#: HTTP statuses for the rejections of individual jobs in a batch, which carry only a reason.
 _STATUS = {"JOB_EXISTS": 409, "REVISION_CONFLICT": 409, "PERMISSION_DENIED": 403, "JOB_NOT_FOUND": 404}
 
 
-def refusal_in_batch(told: dict[str, Any]) -> Refused:
-    """The exception for a job that was refused among others."""
-    fields = {wrong.get("field", ""): wrong.get("problem", "") for wrong in told.get("violations", [])}
-    reason = told.get("reason", "INTERNAL")
-    return refusal(reason, told.get("message", "refused"), status=_STATUS.get(reason, 400), fields=fields)
+def batch_rejection(details: dict[str, Any]) -> Rejected:
+    """Returns the exception for a job that was rejected within a batch."""
+    fields = {violation.get("field", ""): violation.get("problem", "") for violation in details.get("violations", [])}
+    reason = details.get("reason", "INTERNAL")
+    return rejection(reason, details.get("message", "rejected"), status=_STATUS.get(reason, 400), fields=fields)
+
+
+# Released names, which remain as undocumented aliases.
+NotDone = NotApplied
+Refused = Rejected
+refusal = rejection
+refusal_in_batch = batch_rejection

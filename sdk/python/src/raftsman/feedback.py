@@ -1,4 +1,4 @@
-"""Feedback: how the runs of jobs ended, told to the group of JobClients that asked for it."""
+"""Feedback: receives the results of finished runs on behalf of a JobClient node group."""
 
 from __future__ import annotations
 
@@ -14,29 +14,29 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Callable
 
-from . import _django, _values
-from ._complaints import Complaints
-from ._link import NEWS_WITHIN, GivenUp, Link, path
+from . import _aliases, _django, _serialization
 from ._signals import on_shutdown_signal
-from ._spans import read_instant
-from ._workers import Workers
+from ._throttled_log import ThrottledLog
+from ._time_format import parse_timestamp
+from ._transport import LONG_POLL_TIMEOUT, RequestAborted, Transport, path
+from ._worker_pool import WorkerPool
 from .errors import NotAllowed, RaftsmanError
 
 logger = logging.getLogger("raftsman")
 
-#: Feedback that was handled and may come again, since its answer was lost.
+#: How many handled runs are remembered, because feedback is delivered again if its acknowledgement is lost.
 _HANDLED_MAX = 16_384
 _ERROR_CHARS_MAX = 1_000
-#: Calls at a time: a call may be held for a second, and answers shall not wait for it.
-_ASKERS = 3
-_TOKEN_PAUSE = 1.0
-#: Without anything to tell it goes after this, also if nobody hears its good bye.
-_GOOD_BYE = 4.0
+#: The number of polling threads. A poll can block for a second, and acknowledgements must not wait for it.
+_POLLERS = 3
+_AUTH_RETRY_DELAY = 1.0
+#: How long `stop` waits for the final poll, in seconds, if the cluster does not respond.
+_LEAVE_TIMEOUT = 4.0
 
 
 @dataclass(frozen=True)
 class Feedback:
-    """How one run ended. `result` is what the job returned, `attempt` counts how often this is told."""
+    """The result of one finished run. `attempt` is the number of the delivery attempt, starting at 1."""
 
     run_id: str
     job_id: str
@@ -56,75 +56,81 @@ class Feedback:
 
     @property
     def result(self) -> Any:
-        """As `JobHandle.result` gives it."""
-        return _values.read(self.result_bytes)
+        """The job's return value, decoded as by `JobHandle.result`."""
+        return _serialization.read(self.result_bytes)
 
     @staticmethod
-    def of(told: dict[str, Any]) -> Feedback:
-        """As `POST /v1/hear` tells it."""
+    @_aliases.keyword_aliases(told="data")
+    def of(data: dict[str, Any]) -> Feedback:
+        """Parses a `Feedback` of the HTTP API."""
         return Feedback(
-            run_id=told["run_id"],
-            job_id=told.get("job_id", ""),
-            task_id=told.get("task_id", ""),
-            node_group=told.get("node_group", ""),
-            kind=told.get("kind", ""),
-            params=told.get("params", {}),
-            state=told.get("state", ""),
-            success=told.get("success", False),
-            result_bytes=_values.exact(told, "result"),
-            error=told.get("error", ""),
-            planned_time=read_instant(told.get("planned_time")),
-            end_time=read_instant(told.get("end_time")),
-            executions=told.get("executions", 0),
-            fencing_token=int(told.get("execution", 0)),
-            attempt=told.get("attempt", 1),
+            run_id=data["run_id"],
+            job_id=data.get("job_id", ""),
+            task_id=data.get("task_id", ""),
+            node_group=data.get("node_group", ""),
+            kind=data.get("kind", ""),
+            params=data.get("params", {}),
+            state=data.get("state", ""),
+            success=data.get("success", False),
+            result_bytes=_serialization.decode_field(data, "result"),
+            error=data.get("error", ""),
+            planned_time=parse_timestamp(data.get("planned_time")),
+            end_time=parse_timestamp(data.get("end_time")),
+            executions=data.get("executions", 0),
+            fencing_token=int(data.get("execution", 0)),
+            attempt=data.get("attempt", 1),
         )
 
 
 class Listener:
-    """One member of a group that hears feedback, from `JobClient.listen`. It listens at once, until `stop`."""
+    """Receives feedback as one member of a node group, from its creation until `stop`. Create it with `JobClient.listen`."""
 
-    def __init__(self, link: Link, group: str, identity: str, handler: Callable[[Feedback], Any], concurrency: int) -> None:
-        self._link, self._handler, self._concurrency = link, handler, concurrency
-        self._who = {"node_group": group, "identity": identity, "start_number": random.randrange(1, 2**53)}  # noqa: S311
+    def __init__(
+        self, transport: Transport, group: str, identity: str, handler: Callable[[Feedback], Any], concurrency: int
+    ) -> None:
+        self._transport, self._handler, self._concurrency = transport, handler, concurrency
+        self._identity_fields = {"node_group": group, "identity": identity, "start_number": random.randrange(1, 2**53)}  # noqa: S311
         self._changed = threading.Condition()
-        #: Runs whose feedback was taken and whose answer is not known to have arrived.
+        #: Runs whose feedback was accepted, and whose handler outcome the cluster has not confirmed yet.
         self._handling: set[str] = set()
-        self._heard: list[str] = []
+        self._succeeded: list[str] = []
         self._failed: list[dict[str, Any]] = []
-        #: By run the last attempt that was handled, and its error if it failed.
+        #: The last handled attempt of each run, with its error if the handler failed.
         self._handled: collections.OrderedDict[str, tuple[int, str | None]] = collections.OrderedDict()
-        self._workers = Workers(f"raftsman-{group}")
-        self._asking, self._stopping, self._over = 0, False, False
-        self._gone, self._was_heard = threading.Event(), False
-        self._complaints = Complaints()
-        self._refused: RaftsmanError | None = None
-        names = [f"raftsman-listen-{group}-{number}" for number in range(_ASKERS)]
+        self._worker_pool = WorkerPool(f"raftsman-{group}")
+        self._polls_in_flight, self._stopping, self._stopped = 0, False, False
+        self._closed, self._has_connected = threading.Event(), False
+        self._throttled_log = ThrottledLog()
+        self._error: RaftsmanError | None = None
+        names = [f"raftsman-listen-{group}-{number}" for number in range(_POLLERS)]
         self._threads = [threading.Thread(target=self._listen, name=name, daemon=True) for name in names]
         for thread in self._threads:
             thread.start()
 
     def run(self) -> None:
-        """Listens until SIGTERM or SIGINT, then stops as `stop` does."""
-        told = threading.Event()
-        with on_shutdown_signal(lambda _: told.set()):
-            while not self._over and not told.wait(0.2):
+        """Blocks until SIGTERM or SIGINT, and then calls `stop`."""
+        signalled = threading.Event()
+        with on_shutdown_signal(lambda _: signalled.set()):
+            while not self._stopped and not signalled.wait(0.2):
                 pass
             self.stop()
 
     def stop(self, timeout: float = 25.0) -> None:
-        """Takes nothing new, lets the handlers end and tells how. What takes longer is heard by another member."""
-        until = time.monotonic() + timeout
+        """Stops accepting feedback, waits up to `timeout` seconds for running handlers and reports their outcomes.
+
+        Feedback whose handler takes longer is delivered to another member of the group.
+        """
+        deadline = time.monotonic() + timeout
         with self._changed:
             self._stopping = True
             self._changed.notify_all()
-            self._changed.wait_for(lambda: self._over or not self._handling, timeout)
-        until = min(until, time.monotonic() + _GOOD_BYE)
+            self._changed.wait_for(lambda: self._stopped or not self._handling, timeout)
+        deadline = min(deadline, time.monotonic() + _LEAVE_TIMEOUT)
         for thread in self._threads:
-            thread.join(max(until - time.monotonic(), 0))
-        self._gone.set()
-        if self._refused:
-            raise self._refused
+            thread.join(max(deadline - time.monotonic(), 0))
+        self._closed.set()
+        if self._error:
+            raise self._error
 
     def __enter__(self) -> Listener:
         return self
@@ -134,83 +140,93 @@ class Listener:
 
     def _listen(self) -> None:
         try:
-            while self._hear():
+            while self._poll():
                 pass
-        except GivenUp:
+        except RequestAborted:
             pass
         except RaftsmanError as error:
-            logger.error("no feedback is heard any more: %s", error)
-            self._refused = error
-            self._end()
+            logger.error("the feedback listener stopped: %s", error)
+            self._error = error
+            self._finish()
 
-    def _hear(self) -> bool:
-        """Tells what was handled and takes what is new; whether to go on.
+    def _poll(self) -> bool:
+        """Reports handler outcomes and accepts new feedback. Returns whether to continue polling.
 
-        One call always waits for news, others bring answers.
+        One poll is always waiting for feedback. Additional polls are sent to report outcomes.
         """
         with self._changed:
-            while not self._over and not self._is_wanted():
+            while not self._stopped and not self._should_poll():
                 self._changed.wait()
-            if self._over:
+            if self._stopped:
                 return False
-            heard, failed = self._heard, self._failed
-            self._heard, self._failed = [], []
-            answered = {*heard, *(failure["run_id"] for failure in failed)}
-            handling = sorted(self._handling - answered)
-            # Whoever still waits would begin to listen anew.
-            last = self._stopping and not handling and self._asking == 0
-            # While it stops there is no room for more.
+            succeeded, failed = self._succeeded, self._failed
+            self._succeeded, self._failed = [], []
+            reported = {*succeeded, *(failure["run_id"] for failure in failed)}
+            handling = sorted(self._handling - reported)
+            # A poll that is still in flight would register the listener again after it has left.
+            is_last = self._stopping and not handling and self._polls_in_flight == 0
+            # While stopping, shrink the window so that the cluster sends no more feedback.
             window = max(len(handling), 1) if self._stopping else self._concurrency
-            self._asking += 1
-        body = {**self._who, "window": window, "handling": handling, "heard": heard, "failed": failed, "leave": last}
-        told = self._ask(body)
+            self._polls_in_flight += 1
+        body = {
+            **self._identity_fields,
+            "window": window,
+            "handling": handling,
+            "heard": succeeded,
+            "failed": failed,
+            "leave": is_last,
+        }
+        response = self._send_poll(body)
         with self._changed:
-            self._asking -= 1
-            self._handling -= answered
+            self._polls_in_flight -= 1
+            self._handling -= reported
             self._changed.notify_all()
-            taken = [] if self._stopping else [one for one in map(Feedback.of, told.get("feedback", [])) if self._takes(one)]
-        for feedback in taken:
-            self._workers.begin(functools.partial(self._handle, feedback))
-        if last:
-            self._end()
-        return not last
+            accepted = (
+                [] if self._stopping else [item for item in map(Feedback.of, response.get("feedback", [])) if self._accept(item)]
+            )
+        for feedback in accepted:
+            self._worker_pool.submit(functools.partial(self._handle, feedback))
+        if is_last:
+            self._finish()
+        return not is_last
 
-    def _ask(self, body: dict[str, Any]) -> dict[str, Any]:
-        """A token that counted once may be renewed."""
+    def _send_poll(self, body: dict[str, Any]) -> dict[str, Any]:
+        """Sends a poll. Once a poll has succeeded, authorization errors are retried, because the token may be rotated."""
         while True:
             try:
-                how: Any = {"patience": None, "answer_within": NEWS_WITHIN, "given_up": self._gone}
-                told: dict[str, Any] = self._link.call("POST", path("hear"), body, **how).value
-                self._was_heard = True
-                return told
+                call_options: Any = {"timeout": None, "attempt_timeout": LONG_POLL_TIMEOUT, "abort": self._closed}
+                # Older servers have only this route, which is an alias of /v1/poll-feedback.
+                response: dict[str, Any] = self._transport.call("POST", path("hear"), body, **call_options).value
+                self._has_connected = True
+                return response
             except NotAllowed as error:
-                if not self._was_heard:
+                if not self._has_connected:
                     raise
-                self._complaints.warn("no feedback is heard: %s", error)
-                if self._gone.wait(_TOKEN_PAUSE):
-                    raise GivenUp from None
+                self._throttled_log.warn("cannot receive feedback, retrying: %s", error)
+                if self._closed.wait(_AUTH_RETRY_DELAY):
+                    raise RequestAborted from None
 
-    def _is_wanted(self) -> bool:
-        """Whether a call has something to say, or nobody waits for news."""
-        return self._asking == 0 or bool(self._heard or self._failed)
+    def _should_poll(self) -> bool:
+        """Whether there are outcomes to report, or no poll is waiting for feedback."""
+        return self._polls_in_flight == 0 or bool(self._succeeded or self._failed)
 
-    def _end(self) -> None:
+    def _finish(self) -> None:
         with self._changed:
-            self._over = True
+            self._stopped = True
             self._changed.notify_all()
-        self._workers.end()
+        self._worker_pool.close()
 
-    def _takes(self, feedback: Feedback) -> bool:
-        """Whether it is new. What was handled before is answered as it was: that answer was lost."""
+    def _accept(self, feedback: Feedback) -> bool:
+        """Returns whether the feedback needs handling. For a duplicate, queues the earlier outcome again, since it was lost."""
         run_id = feedback.run_id
         if run_id in self._handling:
             return False
         self._handling.add(run_id)
-        before, error = self._handled.get(run_id, (0, None))
-        if before and error is None:
-            self._heard.append(run_id)
-        elif before >= feedback.attempt:
-            self._failed.append({"run_id": run_id, "attempt": before, "error": error})
+        handled_attempt, error = self._handled.get(run_id, (0, None))
+        if handled_attempt and error is None:
+            self._succeeded.append(run_id)
+        elif handled_attempt >= feedback.attempt:
+            self._failed.append({"run_id": run_id, "attempt": handled_attempt, "error": error})
         else:
             return True
         return False
@@ -219,11 +235,11 @@ class Listener:
         error: str | None = None
         _django.close_stale_connections()
         try:
-            answer = self._handler(feedback)
-            if inspect.isawaitable(answer):
-                asyncio.run(_awaited(answer))
+            result = self._handler(feedback)
+            if inspect.isawaitable(result):
+                asyncio.run(_awaited(result))
         except BaseException as failure:
-            logger.warning("the handler of %s failed", feedback.run_id, exc_info=True)
+            logger.warning("the feedback handler for run %s failed", feedback.run_id, exc_info=True)
             error = f"{type(failure).__name__}: {failure}"[:_ERROR_CHARS_MAX].encode("utf-8", "replace").decode()
         _django.close_stale_connections()
         run_id, attempt = feedback.run_id, feedback.attempt
@@ -233,12 +249,12 @@ class Listener:
             if len(self._handled) > _HANDLED_MAX:
                 self._handled.popitem(last=False)
             if error is None:
-                self._heard.append(run_id)
+                self._succeeded.append(run_id)
             else:
                 self._failed.append({"run_id": run_id, "attempt": attempt, "error": error})
             self._changed.notify_all()
 
 
-async def _awaited(answer: Any) -> Any:
+async def _awaited(result: Any) -> Any:
     async with _django.around_async_job():
-        return await answer
+        return await result

@@ -1,4 +1,4 @@
-"""What can be said about a job when it is submitted, and how that travels."""
+"""The options of a job, and their encoding for the HTTP API."""
 
 from __future__ import annotations
 
@@ -6,138 +6,152 @@ import difflib
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 
-from . import _values
-from ._spans import Span, instant, span
-from .errors import Refused
+from . import _serialization
+from ._time_format import Duration, format_duration, format_timestamp
+from .errors import Rejected
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-#: A kind, or a function that a `TaskTracker` has as a job.
+#: A job kind, or a function that is registered with a `TaskTracker`.
 Kind = Union[str, Callable[..., Any]]
 
 
 class JobOptions(TypedDict, total=False):
-    """Everything about a job but its kind and payload."""
+    """The settings of a job, other than its kind and payload.
+
+    A duration is a number of seconds, a `timedelta`, or a string such as `"5 min"`.
+    """
 
     node_group: str
-    """The TaskTrackers that may run it; else the client's."""
+    """The node group whose TaskTrackers may run the job. Defaults to the client's node group."""
     task_id: str
-    """Your own name of the job, unique in its node group while it lives; else one is made."""
+    """Your own id for the job, unique among the active jobs of its node group. Defaults to a random id."""
     on_conflict: Literal["IGNORE", "REPLACE", "REJECT"]
-    """What if a live job has that task id: it stays (unless told), takes this as its next revision, or the call fails."""
+    """The behaviour if an active job has the same task id: keep that job (the default), replace it, or fail the call."""
     params: dict[str, str]
-    """Texts beside the payload, which lists and logs show."""
+    """String parameters. Unlike the payload, they are shown in lists and logs."""
     priority: int
-    """Smaller runs first; 100 unless told."""
+    """Jobs with a smaller number run first. Defaults to 100."""
     content_type: str
-    """The payload's media type, where it is not the one that its Python type has."""
+    """The payload's media type. Defaults to a media type that is derived from the payload's Python type."""
 
     at: datetime
-    """Runs it once, not before this; a time without a zone is of this machine's."""
-    delay: Span
-    """Runs it once, not before this long from now."""
+    """Runs the job once, no earlier than this time. A naive `datetime` is interpreted as local time."""
+    delay: Duration
+    """Runs the job once, after this delay."""
     cron: str
-    """Runs it at each instant of an expression, such as `0 30 2 * * ?`."""
+    """Runs the job on a cron schedule, such as `0 30 2 * * ?`."""
     time_zone: str
-    """The zone of `cron`, such as `Asia/Shanghai`; else UTC."""
-    every: Span
-    """Runs it again and again."""
+    """The time zone of `cron`, such as `Asia/Shanghai`. Defaults to UTC."""
+    every: Duration
+    """Runs the job repeatedly at this interval."""
     count: int
-    """With `every`: so often in all."""
+    """The total number of runs for `every`. By default, the job repeats indefinitely."""
 
     max_retries: int
-    """How often a run is tried again after its first attempt; never unless told."""
-    retry_delay: Span
-    """How long after; 30 s unless told."""
-    retry_delay_max: Span
-    """With this the delay doubles up to it."""
-    run_timeout: Span
-    """An attempt is told to stop after this."""
-    start_deadline: Span
-    """A run that has not started this long after it was due is skipped."""
+    """The maximum number of retries after a run's first attempt. Defaults to 0."""
+    retry_delay: Duration
+    """The delay before a retry. Defaults to 30 seconds, or to 1 second if `retry_delay_max` is set."""
+    retry_delay_max: Duration
+    """Enables exponential backoff: the delay doubles with each retry, up to this maximum."""
+    run_timeout: Duration
+    """The time after which an attempt is asked to stop. By default, there is no limit."""
+    start_deadline: Duration
+    """A run that has not started this long after its due time is skipped."""
     allow_overlap: bool
-    """Whether an instant runs although an earlier run is not over."""
+    """Whether a scheduled run may start while an earlier run is still active. Defaults to false."""
     misfire: Literal["RUN_ONCE_LATE", "SKIP"] | int
-    """What of the instants runs that the whole cluster missed: the last, none, or the last so many."""
-    misfire_after: Span
-    """How late an instant is missed; 60 s unless told."""
+    """The policy for missed scheduled times: run the latest one (the default), skip them all, or run the latest N."""
+    misfire_after: Duration
+    """How late a scheduled time must be to count as missed. Defaults to 60 seconds."""
 
     feedback: str
-    """The group of JobClients of which one shall hear how each run ended: `JobClient.listen`."""
+    """The JobClient node group that receives the result of each run. See `JobClient.listen`."""
 
 
 class Job:
-    """A job that is not submitted yet, for `JobClient.submit_many`."""
+    """A job that has not been submitted yet, for use with `JobClient.submit_many`."""
 
     def __init__(self, kind: Kind, payload: Any = None, **options: Unpack[JobOptions]) -> None:
         self.kind, self.payload, self.options = kind, payload, options
 
 
-def named(kind: Kind) -> tuple[str, JobOptions]:
-    """The kind, and the node group if a function of a TaskTracker was given."""
+def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
+    """Returns the name of the kind. For a registered function, also returns its TaskTracker's node group as an option."""
     if isinstance(kind, str):
         return kind, {}
     job = getattr(kind, "__raftsman_job__", None)
     if job is None:
-        raise Refused(f"{kind!r} is no job: give a kind, or a function with @tracker.job(..)", reason="INVALID_ARGUMENT")
+        raise Rejected(
+            f"{kind!r} is not a job; pass a kind or a function decorated with @tracker.job(...)", reason="INVALID_ARGUMENT"
+        )
     name, node_group = job
     return name, {"node_group": node_group}
 
 
-def spec(options: JobOptions) -> dict[str, Any]:
-    """The fields of the API's `Job` that the options name, and no others."""
+def encode_options(options: JobOptions) -> dict[str, Any]:
+    """Converts options to fields of the API's `Job`. Options that were not given produce no field."""
     unknown = [name for name in options if name not in JobOptions.__annotations__]
     if unknown:
-        near = difflib.get_close_matches(unknown[0], JobOptions.__annotations__, 1)
-        raise TypeError(f"a job has no option {unknown[0]!r}" + (f"; did you mean {near[0]!r}?" if near else ""))
-    given: dict[str, Any] = dict(options)
-    job = {name: given[name] for name in _AS_THEY_ARE if name in given}
-    job.update({name: span(given[name]) for name in ("run_timeout", "start_deadline", "misfire_after") if name in given})
-    job.update(_schedule(given))
-    if retry := _retry(given):
+        suggestions = difflib.get_close_matches(unknown[0], JobOptions.__annotations__, 1)
+        raise TypeError(f"unknown job option {unknown[0]!r}" + (f"; did you mean {suggestions[0]!r}?" if suggestions else ""))
+    values: dict[str, Any] = dict(options)
+    job = {name: values[name] for name in _PASS_THROUGH if name in values}
+    job.update(
+        {name: format_duration(values[name]) for name in ("run_timeout", "start_deadline", "misfire_after") if name in values}
+    )
+    job.update(_schedule(values))
+    if retry := _retry(values):
         job["retry"] = retry
-    if "allow_overlap" in given:
-        job["rely_on_previous_cycle"] = not given["allow_overlap"]
-    if "misfire" in given:
-        rule = given["misfire"]
+    if "allow_overlap" in values:
+        job["rely_on_previous_cycle"] = not values["allow_overlap"]
+    if "misfire" in values:
+        rule = values["misfire"]
         job["misfire"] = {"catch_up": rule} if isinstance(rule, int) else {rule.lower(): {}}
-    if "feedback" in given:
-        job.update(submit_node_group=given["feedback"], need_feedback=bool(given["feedback"]))
+    if "feedback" in values:
+        job.update(submit_node_group=values["feedback"], need_feedback=bool(values["feedback"]))
     return job
 
 
-_AS_THEY_ARE = ("node_group", "task_id", "on_conflict", "params", "priority", "content_type")
+_PASS_THROUGH = ("node_group", "task_id", "on_conflict", "params", "priority", "content_type")
 
 
-def _schedule(given: dict[str, Any]) -> dict[str, Any]:
-    named_ones = [name for name in ("at", "delay", "cron", "every") if name in given]
-    if len(named_ones) > 1:
-        both = " and ".join(named_ones)
-        raise Refused(f"a job has one schedule: {both} do not go together", reason="INVALID_ARGUMENT")
-    if "at" in given:
-        return {"trigger_time": instant(given["at"])}
-    if "delay" in given:
-        return {"trigger_delay": span(given["delay"])}
-    if "every" in given:
-        return {"repeat": {"interval": span(given["every"]), **({"count": given["count"]} if "count" in given else {})}}
-    if "cron" in given or "time_zone" in given:
+def _schedule(values: dict[str, Any]) -> dict[str, Any]:
+    schedules = [name for name in ("at", "delay", "cron", "every") if name in values]
+    if len(schedules) > 1:
+        given = " and ".join(schedules)
+        raise Rejected(f"a job has only one schedule; {given} cannot be combined", reason="INVALID_ARGUMENT")
+    if "at" in values:
+        return {"trigger_time": format_timestamp(values["at"])}
+    if "delay" in values:
+        return {"trigger_delay": format_duration(values["delay"])}
+    if "every" in values:
+        return {
+            "repeat": {"interval": format_duration(values["every"]), **({"count": values["count"]} if "count" in values else {})}
+        }
+    if "cron" in values or "time_zone" in values:
         names = (("cron", "expression"), ("time_zone", "time_zone"))
-        return {"cron": {theirs: given[ours] for ours, theirs in names if ours in given}}
+        return {"cron": {field: values[option] for option, field in names if option in values}}
     return {}
 
 
-def _retry(given: dict[str, Any]) -> dict[str, Any]:
-    retry: dict[str, Any] = {"retries_max": given["max_retries"]} if "max_retries" in given else {}
-    if "retry_delay_max" in given:
-        first = span(given.get("retry_delay", 1))
-        retry["exponential"] = {"initial": first, "max": span(given["retry_delay_max"]), "jitter_percent": 20}
-    elif "retry_delay" in given:
-        retry["fixed"] = span(given["retry_delay"])
+def _retry(values: dict[str, Any]) -> dict[str, Any]:
+    retry: dict[str, Any] = {"retries_max": values["max_retries"]} if "max_retries" in values else {}
+    if "retry_delay_max" in values:
+        first = format_duration(values.get("retry_delay", 1))
+        retry["exponential"] = {"initial": first, "max": format_duration(values["retry_delay_max"]), "jitter_percent": 20}
+    elif "retry_delay" in values:
+        retry["fixed"] = format_duration(values["retry_delay"])
     return retry
 
 
 def write_payload(value: Any, content_type: str | None = None) -> dict[str, Any]:
-    """The payload with its media type."""
-    data, usual = _values.write_payload(value)
-    return {"content_type": content_type or usual, **_values.show("payload", data)}
+    """Returns the API fields for a payload and its media type."""
+    data, media_type = _serialization.write_payload(value)
+    return {"content_type": content_type or media_type, **_serialization.encode_field("payload", data)}
+
+
+# Released names, which remain as undocumented aliases.
+named = resolve_kind
+spec = encode_options

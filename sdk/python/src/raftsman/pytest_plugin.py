@@ -1,4 +1,4 @@
-"""The fixture `raftsman_cluster`: a cluster for the tests of a session.
+"""The `raftsman_cluster` fixture, which runs one cluster for a whole pytest session.
 
 def test_shipping(raftsman_cluster):
     with app.tracker:
@@ -18,12 +18,12 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="session")
 def raftsman_cluster() -> Iterator[DevCluster]:
-    """Starts when a test wants it. Without a `raftsman` program these tests are skipped."""
-    from .dev import DevCluster, NoBinary  # noqa: PLC0415 (most sessions need nothing of it)
+    """Starts a cluster on first use. Skips the test if the `raftsman` executable is not found."""
+    from .dev import BinaryNotFound, DevCluster  # noqa: PLC0415 (most test sessions do not use this fixture)
 
     try:
         cluster = DevCluster().__enter__()
-    except NoBinary as why:
-        pytest.skip(str(why))
+    except BinaryNotFound as error:
+        pytest.skip(str(error))
     yield cluster
     cluster.__exit__()

@@ -1,4 +1,7 @@
-"""Threads for user code: as many as run at a time, kept for the next. They never hold up the end of the process."""
+"""A thread pool for user code.
+
+It grows on demand and reuses idle threads. The threads are daemons, so they never delay the exit of the process.
+"""
 
 from __future__ import annotations
 
@@ -7,37 +10,37 @@ import threading
 from typing import Callable
 
 
-class Workers:
-    """Begins what it is given at once, in a thread that is free or a new one."""
+class WorkerPool:
+    """Starts each task immediately, on an idle thread or a new one."""
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._free = 0
+        self._idle = 0
         self._count = 0
         self._lock = threading.Lock()
         self._tasks: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
 
-    def begin(self, task: Callable[[], None]) -> None:
-        """Runs a task that raises nothing."""
+    def submit(self, task: Callable[[], None]) -> None:
+        """Starts a task. The task must not raise."""
         with self._lock:
-            if self._free > 0:
-                self._free -= 1
+            if self._idle > 0:
+                self._idle -= 1
                 self._tasks.put(task)
                 return
             self._count += 1
             name = f"{self._name}-{self._count}"
         threading.Thread(target=self._work, args=(task,), name=name, daemon=True).start()
 
-    def end(self) -> None:
-        """Lets the free threads end; those at work end with their task's process."""
+    def close(self) -> None:
+        """Stops the idle threads. Busy threads end when the process exits."""
         with self._lock:
-            free, self._free = self._free, 0
-        for _ in range(free):
+            idle, self._idle = self._idle, 0
+        for _ in range(idle):
             self._tasks.put(None)
 
     def _work(self, task: Callable[[], None] | None) -> None:
         while task is not None:
             task()
             with self._lock:
-                self._free += 1
+                self._idle += 1
             task = self._tasks.get()

@@ -1,0 +1,99 @@
+"""The FailStore: stores each result in a file until the cluster acknowledges it, so that results survive a process crash."""
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+import stat
+from pathlib import Path
+from typing import IO, Any
+
+from .errors import Rejected
+
+logger = logging.getLogger("raftsman")
+
+#: Results and log lines may hold secrets, so only their owner can read them.
+_FILE_MODE, _DIRECTORY_MODE = 0o600, 0o700
+
+
+class FailStore:
+    """A results directory. A file lock ensures that only one process uses it at a time."""
+
+    def __init__(self, directory: str | os.PathLike[str]) -> None:
+        self._directory = Path(directory)
+        self._directory.mkdir(_DIRECTORY_MODE, parents=True, exist_ok=True)
+        _restrict(self._directory, _DIRECTORY_MODE)
+        for pattern in ("lock", "identity", "*.json", "*.new"):
+            for file in self._directory.glob(pattern):
+                _restrict(file, _FILE_MODE)
+        self._lock = _acquire_lock(self._directory / "lock")
+
+    def identity(self, default: str) -> str:
+        """Returns the identity that is stored in the directory. If there is none, stores and returns `default`."""
+        file = self._directory / "identity"
+        if not file.exists():
+            _write_atomically(file, default)
+        return file.read_text(encoding="utf-8").strip() or default
+
+    def load(self) -> dict[str, dict[str, Any]]:
+        """Returns the `result` and `lines` that earlier processes could not deliver, by execution id."""
+        stored = {}
+        for file in self._directory.glob("*.json"):
+            try:
+                stored[file.stem] = json.loads(file.read_text(encoding="utf-8"))
+            except ValueError:
+                logger.warning("discarding incomplete result file %s; its job will run again", file)
+                file.unlink()
+        return stored
+
+    def save(self, result: dict[str, Any], lines: list[dict[str, Any]]) -> None:
+        """Stores a result together with its unacknowledged log lines."""
+        try:
+            _write_atomically(self._directory / f"{result['execution']}.json", json.dumps({"result": result, "lines": lines}))
+        except OSError as error:
+            logger.error("failed to save the result of run %s to disk: %s", result["run_id"], error)
+
+    def remove(self, execution: str) -> None:
+        """Deletes a result that the cluster has acknowledged."""
+        (self._directory / f"{execution}.json").unlink(missing_ok=True)
+
+    def close(self) -> None:
+        """Releases the directory for another process."""
+        self._lock.close()
+
+
+def _restrict(path: Path, mode: int) -> None:
+    """Tightens the mode of an existing path. A sticky directory, such as /tmp, is shared on purpose and keeps its mode."""
+    try:
+        current = path.stat().st_mode
+        if stat.S_IMODE(current) != mode and not current & stat.S_ISVTX:
+            path.chmod(mode)
+    except OSError as error:
+        logger.warning("cannot set mode %o on %s, so other users may be able to read results: %s", mode, path, error)
+
+
+def _create(file: Path) -> IO[str]:
+    return open(file, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, _FILE_MODE))
+
+
+def _write_atomically(file: Path, text: str) -> None:
+    temporary = file.with_suffix(".new")
+    with _create(temporary) as output:
+        output.write(text)
+    temporary.replace(file)
+
+
+def _acquire_lock(file: Path) -> IO[str]:
+    lock = _create(file)
+    try:
+        import fcntl  # noqa: PLC0415 (Windows has no fcntl, so the directory is not locked there)
+
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except ImportError:
+        pass
+    except OSError:
+        lock.close()
+        text = f"{file.parent} is locked by another TaskTracker; give each TaskTracker its own results_dir"
+        raise Rejected(text, reason="INVALID_ARGUMENT", fields={"results_dir": text}) from None
+    return lock

@@ -1,0 +1,136 @@
+"""Buffers the log lines and progress that a running job reports.
+
+An execution's lines are numbered from 1 and limited in total size. Once the limit is near, only the most recent lines are
+retained, because they usually explain a failure. They are sent when the execution ends, after a line that states how many
+bytes were dropped. Logging never blocks and never fails.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextvars
+import logging
+import threading
+from typing import TYPE_CHECKING, Any, Callable
+
+from ._time_format import now
+
+if TYPE_CHECKING:
+    from .context import JobContext
+
+#: The job that is running in the current thread or task.
+current: contextvars.ContextVar[JobContext | None] = contextvars.ContextVar("raftsman_job", default=None)
+
+BYTES_MAX = 64 << 10
+_LINE_BYTES_MAX = 8 << 10
+#: One quarter of the size limit is reserved for the most recent lines.
+_TAIL_DIVISOR = 4
+#: The number of bytes that each line counts in addition to its text.
+_LINE_OVERHEAD = 16
+
+
+class JobLogBuffer:
+    """The unacknowledged log lines and the unreported progress of one execution."""
+
+    def __init__(self, on_write: Callable[[], None], bytes_max: int = BYTES_MAX) -> None:
+        self._on_write, self._bytes_max = on_write, bytes_max
+        self._lock = threading.Lock()
+        self._lines: list[dict[str, Any]] = []
+        self._number = self._bytes = self._tail_bytes = self._dropped = 0
+        self._tail: collections.deque[dict[str, Any]] = collections.deque()
+        self._progress: tuple[int, int] | None = None
+        self._closed = False
+
+    @staticmethod
+    def from_lines(lines: list[dict[str, Any]]) -> JobLogBuffer:
+        """Returns a closed buffer with lines that an earlier process could not deliver."""
+        log_buffer = JobLogBuffer(lambda: None)
+        log_buffer._lines, log_buffer._closed = lines, True
+        return log_buffer
+
+    def add_line(self, level: str, text: str) -> None:
+        """Appends a line. Does nothing once the buffer is closed."""
+        text = truncate_middle(text, _LINE_BYTES_MAX)
+        line = {"time": now(), "level": level, "text": text}
+        cost, tail_bytes_max = len(text.encode()) + _LINE_OVERHEAD, self._bytes_max // _TAIL_DIVISOR
+        with self._lock:
+            if self._closed:
+                return
+            if self._tail or self._dropped or self._bytes + cost > self._bytes_max - tail_bytes_max:
+                self._tail.append(line)
+                self._tail_bytes += cost
+                while self._tail_bytes > tail_bytes_max:
+                    dropped = len(self._tail.popleft()["text"].encode())
+                    self._tail_bytes -= dropped + _LINE_OVERHEAD
+                    self._dropped += dropped
+                return
+            self._bytes += cost
+            self._add(line)
+        self._on_write()
+
+    def progress(self, done: int, total: int) -> None:
+        """Records progress. Only the latest value is reported."""
+        with self._lock:
+            if self._closed:
+                return
+            self._progress = (done, total)
+        self._on_write()
+
+    def close(self) -> None:
+        """Marks the execution as ended, and releases the retained tail lines for sending."""
+        with self._lock:
+            if self._closed:
+                return
+            self._closed = True
+            if self._dropped:
+                self._add({"time": now(), "level": "WARN", "text": f"{self._dropped} bytes dropped"})
+            for line in self._tail:
+                self._add(line)
+            self._tail.clear()
+
+    def pending(self) -> tuple[list[dict[str, Any]], tuple[int, int] | None]:
+        """Returns the unacknowledged lines, and the progress if it has changed since the last call."""
+        with self._lock:
+            progress, self._progress = self._progress, None
+            return list(self._lines), progress
+
+    def acknowledge(self, up_to: int) -> None:
+        """Discards the lines up to number `up_to`, which the cluster has committed or dropped."""
+        with self._lock:
+            self._lines = [line for line in self._lines if line["number"] > up_to]
+
+    def _add(self, line: dict[str, Any]) -> None:
+        self._number += 1
+        self._lines.append({"number": self._number, **line})
+
+
+class JobLogHandler(logging.Handler):
+    """Copies every log record that is emitted inside a job to that job's log."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """Writes the record to the job log. The SDK's own records are skipped, because they are not the job's output."""
+        job = getattr(record, "raftsman_job", None) or current.get()
+        if job is None or record.name == "raftsman":
+            return
+        try:
+            job.log(level_name(record.levelno), self.format(record))
+        except Exception:
+            self.handleError(record)
+
+
+def level_name(number: int) -> str:
+    """Maps a `logging` level to the name of a job log level."""
+    if number >= logging.ERROR:
+        return "ERROR"
+    return "WARN" if number >= logging.WARNING else "INFO" if number >= logging.INFO else "DEBUG"
+
+
+def truncate_middle(text: str, bytes_max: int) -> str:
+    """Shortens `text` to `bytes_max` bytes by removing its middle, and escapes lone surrogates."""
+    data = text.encode("utf-8", "backslashreplace")
+    if len(data) <= bytes_max:
+        return data.decode()
+    half = (bytes_max - 40) // 2
+    first, last = data[:half].decode("utf-8", "ignore"), data[-half:].decode("utf-8", "ignore")
+    cut = len(data) - len(first.encode()) - len(last.encode())
+    return f"{first}[... {cut} bytes cut ...]{last}"
