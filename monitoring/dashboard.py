@@ -1,146 +1,146 @@
 #!/usr/bin/env python3
-"""Makes dashboard.json for Grafana: `./dashboard.py > dashboard.json`.
+"""Generates the Grafana dashboard: `./dashboard.py > dashboard.json`.
 
-Rows are what an operator asks, in that order. A panel is its title, its unit, its queries with their legends, and a sentence
-for whoever wonders. `$job` is the scrape job, so one cluster; what the cluster counts is told by its leader alone.
+The rows are in the order in which an operator investigates a problem. Each panel is a tuple of its title, its unit, its queries with
+their legends, and its description. `$job` is the scrape job, which identifies one cluster. Only the leader exports the cluster's counters.
 """
 
 import json
 
 WIDTH = 24
 GROUP = 'job="$job",node_group=~"$node_group"'
-# Nodes are known by their names, not by where they are scraped.
+# Adds the node's name to a series, so that legends do not show scrape addresses.
 NAMED = '* on (job, instance) group_left (name) raftsman_node_info{job="$job"}'
-# As others name them.
+# Adds the node's name to a series that identifies the node by its `peer` label.
 NAMED_PEER = '* on (peer) group_left (name) raftsman_node_info{job="$job"}'
 
 ROWS = {
-    "Is it alive?": [
+    "Availability": [
         ("Leader", "leader", [(f'raftsman_raft_is_leader{{job="$job"}} {NAMED} == 1', "{{name}}")],
-         "Who leads. Without a leader nothing is submitted, started or finished."),
-        ("JobTrackers up", "stat", [('sum(up{job="$job"})', "up"), ('count(up{job="$job"})', "of")],
-         "More than half are needed."),
+         "The current leader. Without one, no job can be submitted, started or completed."),
+        ("JobTrackers up", "stat", [('sum(up{job="$job"})', "up"), ('count(up{job="$job"})', "total")],
+         "A majority must be up for the cluster to be available."),
         ("TaskTrackers online", "stat", [('sum(raftsman_tasktrackers{job="$job",state="online"})', "online")],
-         "Those that a leader has a session with."),
+         "TaskTrackers that have a session with the leader."),
         ("Alarms", "alarms", [('sum(max by (rule) (raftsman_alarm_raised{job="$job"}))', "raised")],
-         "What the JobTrackers found themselves: `raftsman alarm list --raised`."),
-        ("Raised alarms", "none", [('max by (rule) (raftsman_alarm_raised{job="$job"}) > 0', "{{rule}}")],
-         "By rule. Nothing is drawn while all is well."),
+         "Active built-in alarms. `raftsman alarm list --raised` shows the details."),
+        ("Active alarms by rule", "none", [('max by (rule) (raftsman_alarm_raised{job="$job"}) > 0', "{{rule}}")],
+         "The panel is empty when no alarm is active."),
         ("Leadership", "none", [(f'raftsman_raft_is_leader{{job="$job"}} {NAMED}', "{{name}}")],
-         "1 is who leads. Each change costs some milliseconds, after a crash up to a second."),
+         "1 for the leader. A leader change pauses dispatch for milliseconds, or for about two seconds if the leader is frozen or unreachable."),
     ],
-    "Is it late?": [
-        ("Cron runs, after their time", "s",
+    "Latency": [
+        ("Cron lateness", "s",
          [(f'max by (node_group, quantile) (raftsman_cron_lateness_seconds{{{GROUP},quantile=~"0.5|0.99"}})',
            "{{node_group}} p{{quantile}}")],
-         "From the planned instant to the first start, of the last minute."),
-        ("All runs, from due to started", "s",
+         "Time from the scheduled time to the first start: p50 and p99 over the last minute."),
+        ("Queue wait time", "s",
          [(f'max by (node_group, quantile) (raftsman_job_wait_seconds{{{GROUP},quantile=~"0.5|0.99"}})',
            "{{node_group}} p{{quantile}}")],
-         "Grows when there are too few slots."),
+         "Time from when a run is due until it starts: p50 and p99. It rises when there are too few slots."),
         ("Oldest ready run", "s",
          [(f"max by (node_group) (raftsman_queue_oldest_ready_seconds{{{GROUP}}})", "{{node_group}}")],
-         "How long what is dispatched next has been ready."),
-        ("How long executions take", "s",
+         "How long the next run to be dispatched has been ready."),
+        ("Execution duration", "s",
          [(f'max by (node_group, quantile) (raftsman_job_run_seconds{{{GROUP},quantile=~"0.5|0.99"}})',
            "{{node_group}} p{{quantile}}")],
-         "When they take longer, fewer fit into the same slots."),
+         "p50 and p99. Longer executions reduce the throughput of the same number of slots."),
     ],
-    "What waits?": [
+    "Queues": [
         ("Ready runs", "short",
          [(f'max by (node_group) (raftsman_queue_jobs{{{GROUP},state="ready"}})', "{{node_group}}")],
-         "They may start and no TaskTracker has taken them."),
+         "Runs that are due and not yet assigned to a TaskTracker."),
         ("Executing runs", "short",
          [(f'max by (node_group) (raftsman_queue_jobs{{{GROUP},state="executing"}})', "{{node_group}}")],
-         "What TaskTrackers have."),
-        ("Runs before their time", "short",
+         "Runs that are assigned to a TaskTracker."),
+        ("Waiting runs", "short",
          [(f'max by (node_group) (raftsman_queue_jobs{{{GROUP},state="waiting"}})', "{{node_group}}")],
-         "Not due yet, or waiting for a retry."),
-        ("Commands before the log", "bytes",
+         "Runs that are not yet due or are waiting for a retry."),
+        ("Admission queue size", "bytes",
          [('max by (lane) (raftsman_lane_bytes{job="$job"})', "{{lane}}")],
-         "What the leader has still to write. Beyond a limit submits are answered BUSY."),
+         "Commands that the leader has not yet written to the log. When the request queue is full, submits are rejected with BUSY."),
     ],
-    "What fails?": [
-        ("Runs that ended", "ops",
+    "Outcomes and retries": [
+        ("Finished runs", "ops",
          [(f"sum by (outcome) (rate(raftsman_jobs_finished_total{{{GROUP}}}[$__rate_interval]))", "{{outcome}}")],
-         "For good: retries are over."),
+         "Runs that reached a final state, after any retries."),
         ("Failed and dead runs", "ops",
          [(f'sum by (node_group) (rate(raftsman_jobs_finished_total{{{GROUP},outcome=~"failed|dead"}}[$__rate_interval]))',
            "{{node_group}}")],
-         "`raftsman job logs -g GROUP --failed` says why."),
-        ("Executions, by what runners said", "ops",
+         "`raftsman job logs -g GROUP --failed` shows the errors."),
+        ("Executions by outcome", "ops",
          [(f"sum by (action) (rate(raftsman_executions_total{{{GROUP}}}[$__rate_interval]))", "{{action}}")],
-         "An exception is retried, a failure is not."),
-        ("Done again", "ops",
+         "The outcomes that runners reported. An exception is subject to the retry policy; a failure is never retried."),
+        ("Retries and reclaims", "ops",
          [(f"sum(rate(raftsman_job_retries_total{{{GROUP}}}[$__rate_interval]))", "retries"),
-          (f"sum(rate(raftsman_job_reclaims_total{{{GROUP}}}[$__rate_interval]))", "taken back from lost TaskTrackers"),
-          (f"sum(rate(raftsman_stale_fence_rejected_total{{{GROUP}}}[$__rate_interval]))", "results that came too late")],
-         "Taken back: the TaskTracker was silent, so the run goes elsewhere."),
+          (f"sum(rate(raftsman_job_reclaims_total{{{GROUP}}}[$__rate_interval]))", "reclaims"),
+          (f"sum(rate(raftsman_stale_fence_rejected_total{{{GROUP}}}[$__rate_interval]))", "stale results")],
+         "A run is reclaimed for another TaskTracker when its TaskTracker is lost. A stale result comes from a superseded execution."),
     ],
-    "Which node lags?": [
-        ("Behind the leader's log", "short",
+    "Replication": [
+        ("Replication lag", "short",
          [(f'raftsman_raft_replication_lag{{job="$job"}} {NAMED_PEER}', "{{name}}")],
-         "In entries. A node that is down is not here."),
-        ("Committed and not applied", "short",
+         "Log entries by which each node is behind the leader. Nodes that are down are not shown."),
+        ("Apply lag", "short",
          [(f'(raftsman_raft_commit_index{{job="$job"}} - raftsman_raft_applied_index) {NAMED}', "{{name}}")],
-         "In entries."),
-        ("Clock, from the majority's", "s",
+         "Log entries that are committed but not yet applied."),
+        ("Clock skew", "s",
          [(f'raftsman_clock_skew_seconds{{job="$job"}} {NAMED_PEER}', "{{name}}")],
-         "Half a second is an alarm."),
-        ("Syncs of the log", "ops",
+         "The offset from the majority's clock. By default, 0.5 s raises an alarm."),
+        ("Log syncs", "ops",
          [(f'rate(raftsman_log_syncs_total{{job="$job"}}[$__rate_interval]) {NAMED}', "{{name}}")],
-         "Every acknowledgement waits for one on a majority."),
+         "Disk syncs of the Raft log. Every write waits for a sync on a majority."),
     ],
-    "Disk, memory, processors": [
-        ("Free disk", "percentunit",
+    "Resources": [
+        ("Free disk space", "percentunit",
          [(f'raftsman_disk_free_bytes{{job="$job"}} / raftsman_disk_size_bytes {NAMED}', "{{name}}")],
-         "Below a tenth submits are refused."),
+         "By default, submits are rejected when the leader or a majority has less than 10% free."),
         ("Memory", "bytes",
          [(f'process_resident_memory_bytes{{job="$job"}} {NAMED}', "{{name}}"),
-          ('min(raftsman_machine_memory_bytes{job="$job"})', "there is, at least")],
-         "Of the process, and what its machine or container has."),
-        ("Processors in use", "short",
+          ('min(raftsman_machine_memory_bytes{job="$job"})', "smallest host")],
+         "Resident memory of each JobTracker, and the total memory of the smallest host or container."),
+        ("CPU usage", "short",
          [(f'rate(process_cpu_seconds_total{{job="$job"}}[$__rate_interval]) {NAMED}', "{{name}}")],
-         "1 is one processor, all the time."),
-        ("Databases", "bytes",
-         [('sum(raftsman_rocksdb_sst_bytes{job="$job"})', "files"),
-          ('sum(raftsman_rocksdb_memtable_bytes{job="$job"})', "written lately, in memory"),
-          ('sum(raftsman_rocksdb_pending_compaction_bytes{job="$job"})', "to be compacted")],
-         "Of all nodes together."),
+         "In cores: 1 is one fully used core."),
+        ("RocksDB size", "bytes",
+         [('sum(raftsman_rocksdb_sst_bytes{job="$job"})', "SST files"),
+          ('sum(raftsman_rocksdb_memtable_bytes{job="$job"})', "memtables"),
+          ('sum(raftsman_rocksdb_pending_compaction_bytes{job="$job"})', "pending compaction")],
+         "Totals across all nodes."),
     ],
-    "Calls over gRPC and HTTP": [
-        ("Calls", "reqps",
+    "gRPC and HTTP requests": [
+        ("Request rate", "reqps",
          [('topk(10, sum by (method) (rate(raftsman_calls_total{job="$job"}[$__rate_interval])))', "{{method}}")],
-         "The ten that are made most."),
-        ("Calls that were refused or failed", "reqps",
+         "The ten most frequently called methods."),
+        ("Rejected and failed requests", "reqps",
          [('sum by (method, code) (rate(raftsman_calls_total{job="$job",code!="OK"}[$__rate_interval]))',
            "{{method}} {{code}}")],
          "`raftsman help errors` explains the reasons behind the codes."),
-        ("The slowest in a hundred", "s",
+        ("Request latency (p99)", "s",
          [('histogram_quantile(0.99, sum by (method, le) (rate(raftsman_call_seconds_bucket{job="$job"}[$__rate_interval])))',
            "{{method}}")],
-         "Some calls wait for news, as they should."),
+         "The 99th percentile by method. High values are normal for long polls."),
         ("Connections", "short",
          [(f'raftsman_client_connections{{job="$job"}} {NAMED}', "{{name}}")],
-         "Of clients and TaskTrackers."),
-        ("Days that certificates still count", "short",
+         "Open connections from clients and TaskTrackers."),
+        ("Days until certificate expiry", "short",
          [(f'raftsman_certificate_days{{job="$job"}} {NAMED}', "{{name}}")],
-         "Below 14 is an alert. Nothing is drawn without TLS."),
+         "An alert fires below 14 days. The panel is empty without TLS."),
     ],
-    "TaskTrackers that are scraped": [
-        ("Slots in use", "percentunit",
+    "TaskTrackers (scraped directly)": [
+        ("Slot utilization", "percentunit",
          [('1 - raftsman_tasktracker_slots_free{job="$tasktrackers"} / raftsman_tasktracker_slots', "{{instance}}")],
-         "At 100 % it takes nothing more."),
-        ("Without a leader", "short",
+         "At 100%, the TaskTracker accepts no more runs."),
+        ("Disconnected", "short",
          [('1 - raftsman_tasktracker_attached{job="$tasktrackers"}', "{{instance}}")],
-         "1 is a TaskTracker that no leader hears; it gets no work."),
-        ("Held back", "short",
-         [('raftsman_tasktracker_paused{job="$tasktrackers"}', "{{instance}} too busy"),
+         "1 while the TaskTracker has no session with a leader and receives no work."),
+        ("Paused or draining", "short",
+         [('raftsman_tasktracker_paused{job="$tasktrackers"}', "{{instance}} paused (host overloaded)"),
           ('raftsman_tasktracker_draining{job="$tasktrackers"}', "{{instance}} draining")],
-         "1 while it takes nothing new."),
-        ("Results that nobody has acknowledged", "short",
+         "1 while the TaskTracker accepts no new runs."),
+        ("Unacknowledged results", "short",
          [('raftsman_tasktracker_results_owed{job="$tasktrackers"}', "{{instance}}")],
-         "They are sent until a leader has them."),
+         "Results that the TaskTracker resends until a leader acknowledges them."),
     ],
 }
 
@@ -150,7 +150,7 @@ RED_WITH = [{"color": "green", "value": None}, {"color": "red", "value": 1}]
 
 
 def variable(name, label, query, several=False):
-    """One that takes its values from the labels there are."""
+    """Returns a template variable whose values come from a label query."""
     return {
         "name": name, "label": label, "type": "query", "datasource": SOURCE, "definition": query,
         "query": {"query": query, "refId": name}, "refresh": 2, "sort": 1, "multi": several, "includeAll": several,
@@ -159,7 +159,7 @@ def variable(name, label, query, several=False):
 
 
 def stat(unit):
-    """How a panel of one number looks."""
+    """Returns the display options of a single-value panel."""
     steps = {"leader": RED_WITHOUT, "alarms": RED_WITH}.get(unit, [{"color": "text", "value": None}])
     reduce = {"calcs": ["lastNotNull"], "fields": "", "values": False}
     options = {"reduceOptions": reduce, "graphMode": "none", "textMode": "name" if unit == "leader" else "auto",
@@ -169,7 +169,7 @@ def stat(unit):
 
 
 def lines(unit):
-    """How a panel over time looks."""
+    """Returns the display options of a time series panel."""
     custom = {"drawStyle": "line", "lineWidth": 1, "fillOpacity": 10, "showPoints": "never", "spanNulls": False,
               "axisSoftMin": 0}
     axis = {"max": 1} if unit == "percentunit" else {}
@@ -180,7 +180,7 @@ def lines(unit):
 
 
 def panels():
-    """All rows with their panels, laid out from left to right."""
+    """Returns all rows and their panels, laid out from left to right."""
     made, y = [], 0
     for row, inside in ROWS.items():
         made.append({"type": "row", "title": row, "collapsed": False, "panels": [],
@@ -201,11 +201,11 @@ def panels():
 
 
 def dashboard():
-    """What Grafana imports."""
+    """Returns the dashboard in Grafana's import format."""
     source = {"name": "datasource", "label": "Prometheus", "type": "datasource", "query": "prometheus", "refresh": 1}
     return {
         "uid": "raftsman", "title": "Raftsman", "tags": ["raftsman"], "schemaVersion": 39, "editable": True,
-        "description": "A cluster of JobTrackers and its TaskTrackers.",
+        "description": "Health and performance of a Raftsman cluster and its TaskTrackers.",
         "refresh": "30s", "time": {"from": "now-3h", "to": "now"}, "timezone": "browser", "graphTooltip": 1,
         "templating": {"list": [
             source,

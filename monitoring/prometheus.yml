@@ -1,4 +1,5 @@
-# What Prometheus needs for the rules and the dashboard beside this file. One scrape job is one cluster; docs/operations/monitoring.md.
+# The Prometheus configuration for the rules and the dashboard in this directory. Use one scrape job per cluster.
+# See docs/operations/monitoring.md.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -8,15 +9,15 @@ rule_files:
 
 scrape_configs:
   - job_name: raftsman
-    # With TLS and tokens. Both files lie beside this one; the second has a viewer's token.
+    # With TLS and tokens, uncomment the next three lines. Put both files in this directory; `viewer-token` contains a viewer token.
     # scheme: https
     # tls_config: {ca_file: ca.pem}
     # authorization: {credentials_file: viewer-token}
     static_configs:
       - targets: ["n1:5870", "n2:5870", "n3:5870"]
-  # Those that run with `--http`.
+  # TaskTrackers that were started with `--http`.
   - job_name: raftsman-tasktrackers
-    # And with `--http-cert-file`.
+    # If they use `--http-cert-file`, uncomment the next two lines.
     # scheme: https
     # tls_config: {ca_file: ca.pem}
     static_configs:

@@ -1,5 +1,5 @@
-# Each alert fires when it should and not before: promtool test rules rules.test.yml. What fires is read from ALERTS, so that the
-# texts stand in one place.
+# Checks that each alert fires at the right time and not earlier: promtool test rules rules.test.yml. The tests query ALERTS, so that they
+# do not have to repeat the annotations.
 rule_files: [rules.yml]
 evaluation_interval: 15s
 
@@ -22,7 +22,7 @@ tests:
   - name: a cluster without a leader
     interval: 15s
     input_series:
-      # The leadership moves within a scrape, later it is gone.
+      # Leadership moves within one scrape interval. Later there is no leader.
       - {series: 'raftsman_raft_is_leader{job="r",instance="n1"}', values: "1x4 0x20"}
       - {series: 'raftsman_raft_is_leader{job="r",instance="n2"}', values: "0x5 1x6 0x10"}
     promql_expr_test:
