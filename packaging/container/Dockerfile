@@ -1,14 +1,14 @@
-# JobTracker, TaskTracker and command line in one image, from the Debian package that `make package` makes:
+# One image with the JobTracker, the TaskTracker and the command line, built from the Debian package of `make package`:
 #   docker build -t raftsman -f packaging/container/Dockerfile ~/.cache/raftsman/target/package
-# DEBIAN is the release on which the package was made.
+# Set DEBIAN to the Debian release on which the package was built.
 ARG DEBIAN=bookworm
 FROM debian:${DEBIAN}-slim
 
-# Before the package makes the same user with any number: volumes remember it.
+# Create the user before the package does, so that it has a fixed id. File ownership in volumes depends on that id.
 RUN groupadd --system --gid 10001 raftsman \
     && useradd --system --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/raftsman --shell /usr/sbin/nologin raftsman
 
-# The package is only looked at, so it is in no layer.
+# The package is bind-mounted, so that it is not stored in an image layer.
 # hadolint ignore=DL3008
 RUN --mount=type=bind,target=/package \
     apt-get update \
@@ -21,7 +21,8 @@ LABEL org.opencontainers.image.title="Raftsman" \
       org.opencontainers.image.source="https://github.com/raftsman/raftsman" \
       org.opencontainers.image.licenses="Apache-2.0"
 
-# Within a container loopback is the container. Whoever runs it says whether it may listen without authentication.
+# Listen on all interfaces, because loopback is unreachable from outside the container. The operator must still enable TLS and tokens,
+# or set listen.insecure.
 ENV RAFTSMAN_LISTEN__CLIENT=0.0.0.0:5870 \
     RAFTSMAN_LISTEN__PEER=0.0.0.0:5871
 
@@ -29,6 +30,6 @@ USER 10001:10001
 VOLUME /var/lib/raftsman
 EXPOSE 5870 5871
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["raftsman", "node", "check", "--patience", "4s"]
+HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["raftsman", "node", "check", "--request-timeout", "4s"]
 ENTRYPOINT ["raftsman"]
 CMD ["jobtracker"]

@@ -1,4 +1,5 @@
-# Added to compose.yaml, this turns on TLS on both ports, and tokens. docs/operations/containers.md says how to make the files in tls/.
+# An overlay for compose.yaml that enables TLS on both ports, and API tokens. docs/operations/containers.md shows how to create the files
+# in tls/.
 x-jobtracker: &jobtracker
   environment:
     RAFTSMAN_LISTEN__INSECURE: "false"
@@ -8,7 +9,7 @@ x-jobtracker: &jobtracker
     RAFTSMAN_TLS__CERT_FILE: /etc/raftsman/tls/n1.pem
     RAFTSMAN_TLS__KEY_FILE: /etc/raftsman/tls/n1-key.pem
     RAFTSMAN_AUTH__MODE: token
-    # For commands in the container: its own secret makes the cluster.
+    # Commands that run inside the container authenticate with the node's own admin secret.
     RAFTSMAN_CA_FILE: /etc/raftsman/tls/ca.pem
     RAFTSMAN_TOKEN_FILE: /var/lib/raftsman/admin-token
   volumes: ["./tls:/etc/raftsman/tls:ro"]
@@ -18,7 +19,7 @@ services:
   n2: *jobtracker
   n3: *jobtracker
 
-  # Whoever makes the cluster gets its first token, so that is done by hand.
+  # Disables automatic initialization. `cluster init` prints the first admin token, so it must be run manually.
   init: {profiles: [by-hand]}
 
   tasktracker:

@@ -1,15 +1,15 @@
-# Three JobTrackers on one machine, and a TaskTracker that runs shell scripts: to try the real thing. One machine is one machine, so
-# what must survive its loss belongs on three. docs/operations/containers.md.
+# A trial cluster: three JobTrackers and a TaskTracker that runs shell scripts. They share one host, so the cluster does not survive the
+# loss of that host. See docs/operations/containers.md.
 name: raftsman
 
 x-jobtracker: &jobtracker
   image: ${RAFTSMAN_IMAGE:-raftsman}
   restart: unless-stopped
-  # It hands the leadership over and answers what is under way.
+  # Allows time to transfer leadership and finish the requests in flight.
   stop_grace_period: 60s
   environment: &settings
     RAFTSMAN_NODE__JOIN: n1:5871,n2:5871,n3:5871
-    # Only the machine itself and the other containers reach it, and those own the cluster.
+    # No TLS or authentication. Only this host and the other containers can reach the ports, and they have full control.
     RAFTSMAN_LISTEN__INSECURE: "true"
   ulimits: {nofile: 65536}
 
@@ -31,10 +31,10 @@ services:
     environment: {<<: *settings, RAFTSMAN_NODE__ADVERTISE: "n3:5871", RAFTSMAN_NODE__ADVERTISE_CLIENT: "n3:5870"}
     volumes: ["n3:/var/lib/raftsman"]
 
-  # Makes a cluster of them, once: later it finds that there is one, and ends.
+  # Initializes the cluster. If it is already initialized, the command exits without changes.
   init:
     image: ${RAFTSMAN_IMAGE:-raftsman}
-    command: ["cluster", "init", "--addr", "n1:5870", "--patience", "60s"]
+    command: ["cluster", "init", "--addr", "n1:5870", "--request-timeout", "60s"]
     restart: on-failure
     healthcheck: {disable: true}
     depends_on:

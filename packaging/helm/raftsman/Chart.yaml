@@ -1,6 +1,6 @@
 apiVersion: v2
 name: raftsman
-description: A replicated job scheduler and queue that three JobTrackers keep alive by themselves
+description: A Raft-replicated job scheduler and queue that needs no external database
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

@@ -1,22 +1,23 @@
-# All values, with their defaults. docs/operations/containers.md explains the few that matter.
+# All values, with their defaults. See docs/operations/containers.md for installation steps.
 
 image:
   repository: raftsman
-  # Empty is the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# JobTrackers. Three survive the loss of one, five of two. To add some later, raise it and run `raftsman cluster add` and `promote`.
+# The number of JobTrackers. Three tolerate one failure, and five tolerate two. After raising this value, run `raftsman cluster add` and
+# `raftsman cluster promote` for each new pod.
 replicas: 3
 
-# A Secret with ca.crt, tls.crt and tls.key for the JobTrackers. With it both ports speak TLS, and callers need tokens.
+# The name of a Secret with ca.crt, tls.crt and tls.key for the JobTrackers. Setting it enables TLS on both ports, and API tokens.
 tls:
   secretName: ""
-# Without it whoever reaches a port owns the cluster. The chart wants to hear that you know, and networkPolicy below says who reaches them.
+# Must be true to install without tls.secretName. Any pod that networkPolicy admits then has full control of the cluster.
 insecure: false
 
-# Further settings of `raftsman help configuration`, such as {"scheduler.reclaim_after": "30s"}.
+# Additional JobTracker settings, such as {"scheduler.reclaim_after": "30s"}. `raftsman help configuration` lists them.
 settings: {}
 # Environment of the JobTrackers, as in a container's `env`. It overrides `settings` and the chart's own variables.
 env: []
@@ -26,14 +27,15 @@ extraVolumeMounts: []
 
 storage:
   size: 20Gi
-  # Empty is the cluster's default. Every acknowledgement waits for its syncs: take a quick one.
+  # Defaults to the cluster's default storage class. Choose one with low latency, because every write waits for a disk sync.
   className: ""
 
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 4Gi}
 
-# Makes the cluster after the first installation; later runs change nothing. Not with TLS: who makes it then gets its first token.
+# Runs a Job that initializes the cluster; it has no effect on an initialized one. Ignored with TLS, where you run `raftsman cluster init`
+# yourself to receive the first admin token.
 init:
   enabled: true
 
@@ -43,7 +45,7 @@ service:
 
 networkPolicy:
   enabled: true
-  # Who may call the client port, as `from` of a NetworkPolicy; the pods of this namespace, unless told.
+  # The sources that may reach the client port, as in the `from` of a NetworkPolicy. The default is all pods in this namespace.
   clients:
     - podSelector: {}
   # Also admitted to the client port, which serves /metrics, if serviceMonitor.enabled is set.
@@ -51,16 +53,16 @@ networkPolicy:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
       podSelector: {matchLabels: {app.kubernetes.io/name: prometheus}}
 
-# For the Prometheus operator.
+# Creates a ServiceMonitor for the Prometheus Operator.
 serviceMonitor:
   enabled: false
   interval: 15s
   labels: {}
-  # With TLS: a Secret whose `token` is a viewer's.
+  # Required with TLS: the name of a Secret whose `token` key contains a viewer token.
   tokenSecretName: ""
 
-# Built-in TaskTrackers: one Deployment for each. With TLS each also has a
-# `tokenSecretName`, of a Secret whose `token` is a TaskTracker's. Such as
+# Built-in TaskTrackers. Each entry creates one Deployment. With TLS, each entry also needs `tokenSecretName`, the name of a Secret whose
+# `token` key contains a token with the tasktracker role. For example:
 #   - {name: scripts, nodeGroup: default, replicas: 2, args: ["--runner", "shell", "--script-from-payload", "--kind", "sh"]}
 #   - {name: orders, nodeGroup: trade, replicas: 2, args: ["--runner", "http", "--url", "http://orders/jobs"]}
 # Optional keys: replicas (default: 1), image, resources, env, extraVolumes and extraVolumeMounts.

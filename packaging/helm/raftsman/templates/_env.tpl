@@ -36,7 +36,7 @@ first, because the chart's variables refer to it.
 - {name: RAFTSMAN_TLS__CERT_FILE, value: {{ include "raftsman.tls" . }}/tls.crt}
 - {name: RAFTSMAN_TLS__KEY_FILE, value: {{ include "raftsman.tls" . }}/tls.key}
 - {name: RAFTSMAN_AUTH__MODE, value: token}
-# For `kubectl exec`: the node by its name, and its own secret.
+# Commands run with `kubectl exec` contact this node by the name in its certificate and use its admin secret.
 - {name: RAFTSMAN_ADDR, value: "$(POD_NAME).{{ include "raftsman.peers" . }}.{{ .Release.Namespace }}.svc:5870"}
 - {name: RAFTSMAN_CA_FILE, value: {{ include "raftsman.tls" . }}/ca.crt}
 - {name: RAFTSMAN_TOKEN_FILE, value: /var/lib/raftsman/admin-token}
@@ -61,6 +61,6 @@ first, because the chart's variables refer to it.
 - {name: RAFTSMAN_CA_FILE, value: {{ include "raftsman.tls" $root }}/ca.crt}
 - name: RAFTSMAN_TOKEN
   valueFrom:
-    secretKeyRef: {name: {{ required "with TLS each of taskTrackers needs a tokenSecretName" $tracker.tokenSecretName | quote }}, key: token}
+    secretKeyRef: {name: {{ required "with TLS enabled, each entry of taskTrackers must set tokenSecretName" $tracker.tokenSecretName | quote }}, key: token}
 {{- end }}
 {{- end }}

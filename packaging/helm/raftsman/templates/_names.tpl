@@ -1,9 +1,9 @@
-{{- /* Names, labels and what all pods have in common. */ -}}
+{{- /* Names, labels and the settings that all pods share. */ -}}
 {{- define "raftsman.name" -}}
 {{- if contains "raftsman" .Release.Name }}{{ .Release.Name }}{{ else }}{{ .Release.Name }}-raftsman{{ end }}
 {{- end }}
 
-{{- /* The headless service, by which each JobTracker has a name of its own. */ -}}
+{{- /* The headless Service that gives each JobTracker its own DNS name. */ -}}
 {{- define "raftsman.peers" -}}
 {{ include "raftsman.name" . }}-peers
 {{- end }}
@@ -12,7 +12,7 @@
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{- /* Where a pod finds the authority, and a JobTracker its own certificate. */ -}}
+{{- /* The mount path of the CA certificate and, in a JobTracker, of its own certificate and key. */ -}}
 {{- define "raftsman.tls" -}}
 /etc/raftsman/tls
 {{- end }}
@@ -29,7 +29,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
-{{- /* `host:port` of all JobTrackers, with commas between. Takes the chart's context and a port. */ -}}
+{{- /* The comma-separated `host:port` addresses of all JobTrackers. Takes the chart's context and a port. */ -}}
 {{- define "raftsman.addresses" -}}
 {{- $root := index . 0 }}{{ $port := index . 1 }}{{ $all := list }}
 {{- range $number := until (int $root.Values.replicas) }}
@@ -38,7 +38,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- join "," $all }}
 {{- end }}
 
-{{- /* Nothing here calls the API of Kubernetes, and its variables for services would look like settings. */ -}}
+{{- /* The pods do not use the Kubernetes API, and the environment variables for Services could be mistaken for settings. */ -}}
 {{- define "raftsman.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false

@@ -1,6 +1,6 @@
 {{- if and .Values.init.enabled (not .Values.tls.secretName) }}
-# Makes a cluster of the first JobTrackers; one that exists stays as it is. No hook: `helm install --wait` would wait for JobTrackers that
-# wait for this. A Job cannot change, so each revision has its own.
+# Initializes the cluster, and does nothing if it is already initialized. This is not a Helm hook, because `helm install --wait` would wait
+# for JobTrackers that become ready only after this Job. Jobs are immutable, so each revision creates its own.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -20,7 +20,7 @@ spec:
         - name: init
           image: {{ include "raftsman.image" . }}
           {{- include "raftsman.container" . | nindent 10 }}
-          args: [cluster, init, --addr, {{ include "raftsman.addresses" (list . 5870) | quote }}, --patience, 60s]
+          args: [cluster, init, --addr, {{ include "raftsman.addresses" (list . 5870) | quote }}, --request-timeout, 60s]
           resources:
             requests: {cpu: 10m, memory: 32Mi}
             limits: {memory: 256Mi}

@@ -1,6 +1,6 @@
 {{- $tls := .Values.tls.secretName }}
 {{- if not (or $tls .Values.insecure) }}
-{{- fail "whoever reaches a port would own the cluster: give tls.secretName, or insecure=true if you know" }}
+{{- fail "TLS is not configured, so any pod that reaches a port would control the cluster; set tls.secretName, or set insecure=true to accept this" }}
 {{- end }}
 {{- $scheme := ternary "HTTPS" "HTTP" (ne $tls "") }}
 apiVersion: apps/v1
@@ -12,7 +12,7 @@ metadata:
 spec:
   serviceName: {{ include "raftsman.peers" . }}
   replicas: {{ .Values.replicas }}
-  # All at once: after all were down, none is ready before a majority is there.
+  # Start all pods in parallel. After a full outage, none becomes ready until a majority is running.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{ include "raftsman.selector" . | nindent 6 }}
@@ -27,7 +27,7 @@ spec:
       {{- end }}
     spec:
       {{- include "raftsman.pod" . | nindent 6 }}
-      # It hands the leadership over and answers what is under way; then it closes its databases.
+      # Allows time to transfer leadership, finish the requests in flight and close the databases.
       terminationGracePeriodSeconds: 60
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
@@ -35,7 +35,7 @@ spec:
       {{- with .Values.affinity }}
       affinity: {{ toYaml . | nindent 8 }}
       {{- end }}
-      # What takes one machine, or one zone, should not take the majority.
+      # Spread the pods, so that the loss of one host or zone does not take down a majority.
       topologySpreadConstraints:
         {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
         - topologyKey: {{ . }}
@@ -54,12 +54,12 @@ spec:
           ports:
             - {name: client, containerPort: 5870}
             - {name: peer, containerPort: 5871}
-          # It may have much to read before it answers for the first time.
+          # Loading a large state can take minutes before the first response.
           startupProbe:
             httpGet: {path: /livez, port: client, scheme: {{ $scheme }}}
             periodSeconds: 2
             failureThreshold: 300
-          # Never fails for want of a majority: a restart would not bring one.
+          # This probe does not fail when there is no majority, because a restart would not help.
           livenessProbe:
             httpGet: {path: /livez, port: client, scheme: {{ $scheme }}}
             periodSeconds: 10
@@ -78,14 +78,14 @@ spec:
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         {{- if $tls }}
-        # Its group is the pod's, and not everybody may read a key.
+        # The files belong to the pod's group. Raftsman rejects a world-readable key.
         - name: tls
           secret: {secretName: {{ $tls }}, defaultMode: 0440}
         {{- end }}
         - name: tmp
           emptyDir: {}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
-  # A node is its data directory: the claims stay when the release is deleted.
+  # The data directory holds a node's identity and data, so the claims are kept when the release is deleted.
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -10,13 +10,13 @@ spec:
       app.kubernetes.io/component: jobtracker
   policyTypes: [Ingress]
   ingress:
-    # Each other.
+    # Traffic between JobTrackers.
     - from:
         - podSelector:
             matchLabels: {{ include "raftsman.selector" . | nindent 14 }}
               app.kubernetes.io/component: jobtracker
       ports: [{port: client}, {port: peer}]
-    # What came with this release, and who may call.
+    # The other pods of this release, and the configured clients.
     - from:
         - podSelector:
             matchLabels: {{ include "raftsman.selector" . | nindent 14 }}

@@ -20,7 +20,7 @@ spec:
         ca: {secret: {name: {{ . }}, key: ca.crt}}
       authorization:
         credentials:
-          name: {{ required "with TLS serviceMonitor needs a tokenSecretName" $.Values.serviceMonitor.tokenSecretName }}
+          name: {{ required "with TLS enabled, serviceMonitor.tokenSecretName must be set" $.Values.serviceMonitor.tokenSecretName }}
           key: token
       {{- end }}
 {{- end }}

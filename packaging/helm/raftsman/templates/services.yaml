@@ -1,4 +1,4 @@
-# For clients: whichever JobTracker is ready.
+# The Service for clients. It routes to any ready JobTracker.
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,7 +14,7 @@ spec:
   ports:
     - {name: client, port: 5870, targetPort: client}
 ---
-# For the JobTrackers: each by its own name, also before it is ready, since they become ready by hearing each other.
+# Gives each JobTracker a DNS name. Pods are published before they are ready, because they must reach each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -17,7 +17,7 @@ spec:
         app.kubernetes.io/component: {{ .name | quote }}
     spec:
       {{- include "raftsman.pod" $ | nindent 6 }}
-      # What runs may finish within 25 s.
+      # Longer than the 25 s that running jobs get to finish.
       terminationGracePeriodSeconds: 40
       containers:
         - name: tasktracker
@@ -45,11 +45,11 @@ spec:
             {{- with .extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         {{- if $.Values.tls.secretName }}
-        # The JobTrackers' key stays with them.
+        # Mount only the CA certificate, so that jobs cannot read the JobTrackers' private key.
         - name: tls
           secret: {secretName: {{ $.Values.tls.secretName }}, items: [{key: ca.crt, path: ca.crt}]}
         {{- end }}
-        # Results that no leader has acknowledged outlive a crash of the container.
+        # Keeps unacknowledged results if the container crashes.
         - name: data
           emptyDir: {}
         - name: tmp
