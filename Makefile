@@ -17,6 +17,7 @@ TESTED := $(CARGO_TARGET_DIR)/tests/release
 BENCH := cargo bench --profile dist
 # Builds and runs it laid out like what `make install` installs.
 END_TO_END = program="$$($(ROCKS) scripts/dist.sh bench end_to_end)" && "$$program"
+GENERATOR := cargo run --quiet --locked --manifest-path proto/generator/Cargo.toml --
 PREFIX ?= /usr/local
 RAFTSMAN := "$(CARGO_TARGET_DIR)/release/raftsman"
 SIMULATION := "$(CARGO_TARGET_DIR)-simulation/release/raftsman-simulation"
@@ -33,7 +34,7 @@ endif
 # Each cargo finds out itself how many jobs it may have.
 unexport MAKEFLAGS
 
-.PHONY: help claim setup build install package test-package test-git dev demo test test-upgrade test-damage test-console test-monitoring test-containers test-sdk lint fix bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long long jepsen jepsen-long planted failpoints fuzz fuzz-http simulation simulation-binary soak hurt
+.PHONY: help claim setup build install package test-package test-git dev demo test test-upgrade test-damage test-console test-monitoring test-containers test-sdk lint proto fix bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long long jepsen jepsen-long planted failpoints fuzz fuzz-http simulation simulation-binary soak hurt
 .DEFAULT_GOAL := help
 
 help: ## lists the verbs
@@ -104,6 +105,8 @@ test-sdk: $(if $(BINARY),,build) ## all SDKs by the same stories, on a real clus
 EVERYTHING := $(foreach feature,server failpoints planted-bugs simulation fuzzing,--features raftsman/$(feature))
 lint: setup ## formatting, lints, the floors, dependencies, the protocol
 	cargo fmt --all --check
+	cargo fmt --check --manifest-path proto/generator/Cargo.toml
+	$(GENERATOR) --check
 	$(FOR_TESTS) clippy -p raftsman -p jepsen-style-tests $(EVERYTHING) --all-targets -- -D warnings
 	scripts/lint-dependencies.sh
 	scripts/lint-protocol.sh
@@ -111,9 +114,13 @@ lint: setup ## formatting, lints, the floors, dependencies, the protocol
 	scripts/lint-console.sh
 	scripts/lint-sdk.sh
 
-fix: setup ## formats, applies what clippy can, and rewrites generated files and snapshots
+proto: claim ## regenerates the Rust code from the protos
+	$(GENERATOR)
+
+fix: setup proto ## formats, applies what clippy can, and rewrites generated files and snapshots
 	$(FOR_TESTS) clippy --fix --allow-dirty --allow-staged --features server --all-targets
 	cargo fmt
+	cargo fmt --manifest-path proto/generator/Cargo.toml
 	UPDATE_EXPECT=1 cargo test --no-default-features --features machine
 	UPDATE_EXPECT=1 $(FOR_TESTS) test --features server
 

@@ -7,8 +7,6 @@
 mod fault;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
-#[cfg(test)]
-mod generate;
 mod job;
 #[cfg(feature = "cli")]
 pub mod json;
