@@ -17,6 +17,7 @@ TESTED := $(CARGO_TARGET_DIR)/tests/release
 BENCH := cargo bench --profile dist
 # Builds and runs it laid out like what `make install` installs.
 END_TO_END = program="$$($(ROCKS) scripts/dist.sh bench end_to_end)" && "$$program"
+SEPARATE_CRATES := proto/generator benches/peers
 GENERATOR := cargo run --quiet --locked --manifest-path proto/generator/Cargo.toml --
 PREFIX ?= /usr/local
 RAFTSMAN := "$(CARGO_TARGET_DIR)/release/raftsman"
@@ -105,7 +106,7 @@ test-sdk: $(if $(BINARY),,build) ## all SDKs by the same stories, on a real clus
 EVERYTHING := $(foreach feature,server failpoints planted-bugs simulation fuzzing,--features raftsman/$(feature))
 lint: setup ## formatting, lints, the floors, dependencies, the protocol
 	cargo fmt --all --check
-	cargo fmt --check --manifest-path proto/generator/Cargo.toml
+	for crate in $(SEPARATE_CRATES); do cargo fmt --check --manifest-path $$crate/Cargo.toml || exit 1; done
 	$(GENERATOR) --check
 	$(FOR_TESTS) clippy -p raftsman -p jepsen-style-tests $(EVERYTHING) --all-targets -- -D warnings
 	scripts/lint-dependencies.sh
@@ -120,7 +121,7 @@ proto: claim ## regenerates the Rust code from the protos
 fix: setup proto ## formats, applies what clippy can, and rewrites generated files and snapshots
 	$(FOR_TESTS) clippy --fix --allow-dirty --allow-staged --features server --all-targets
 	cargo fmt
-	cargo fmt --manifest-path proto/generator/Cargo.toml
+	for crate in $(SEPARATE_CRATES); do cargo fmt --manifest-path $$crate/Cargo.toml || exit 1; done
 	UPDATE_EXPECT=1 cargo test --no-default-features --features machine
 	UPDATE_EXPECT=1 $(FOR_TESTS) test --features server
 
@@ -145,7 +146,7 @@ bench-scale: setup ## a million waiting runs and crons, 100,000 due at once (ARG
 
 bench-peers: setup ## the same work on RabbitMQ, NATS, etcd, PostgreSQL and BullMQ, by turns (ARGS="--only raftsman,rabbitmq")
 	scripts/setup-peers.sh
-	$(ROCKS) cargo run --release -p peers -- $(ARGS)
+	$(ROCKS) cargo run --release --locked --manifest-path benches/peers/Cargo.toml -- $(ARGS)
 
 bench-long: setup ## millions of jobs; 10,000 TaskTrackers; half an hour with a leader killed every minute
 	$(ROCKS) $(BENCH) --features server --bench scale
