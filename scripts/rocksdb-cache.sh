@@ -22,9 +22,9 @@ features=lz4
 parts=3
 # What nothing calls while jobs run, or nothing at all: it is compiled in half of the time, without optimisation. First whole
 # directories, then single files by how their names begin.
-seldom='^rocksdb/((db/blob|options|table/(adaptive|cuckoo|plain)|test_util|tools|trace_replay|utilities)/'\
+seldom='^rocksdb/((options|table/(adaptive|cuckoo|plain)|test_util|tools|trace_replay|utilities)/'\
 '|cache/(compressed|secondary|tiered)'\
-'|db/(convenience|db_filesnapshot|db_info|experimental|external_sst|forward|import|internal_stats|repair|transaction_log|wal_manager)'\
+'|db/(convenience|db_filesnapshot|db_info|experimental|forward|import|internal_stats|repair|transaction_log|wal_manager)'\
 '|db/compaction/(compaction_picker_(fifo|universal)|compaction_service)'\
 '|db/db_impl/(compacted|db_impl_(debug|experimental|follower|open|readonly|secondary))'\
 '|env/(env_chroot|env_encryption|file_system_tracer|fs_on_demand|fs_remap|mock_env)'\
@@ -34,7 +34,7 @@ seldom='^rocksdb/((db/blob|options|table/(adaptive|cuckoo|plain)|test_util|tools
 '|util/(auto_tune|io_dispatcher|ribbon))'
 checksum=rocksdb/util/crc32c.cc
 # It grows when this script makes another library of the same sources.
-recipe=2
+recipe=3
 dir=$cache/$version-$features-$recipe-$compiler
 archive=$dir/librocksdb.a
 
