@@ -47,15 +47,17 @@ claim:
 setup: claim ## installs the system packages that are missing and builds RocksDB once
 	scripts/setup.sh
 
-build: setup ## builds the raftsman binary
-	$(ROCKS) cargo build --release --features server
+# It does not depend on `setup`, so that a first build compiles RocksDB, jemalloc and the Rust dependencies at the same time.
+build: claim ## builds the raftsman binary
+	scripts/setup.sh --no-libraries
+	scripts/with-libraries.sh cargo build --release --features server
 
 # It says what is missing before it builds, and changes nothing but PREFIX and the cache.
 install: ## builds the fastest binary and puts it into PREFIX=/usr/local (REHEARSE=1: lays it out by a cluster that it starts)
 	packaging/install.sh --check "$(DESTDIR)$(PREFIX)"
 	scripts/setup.sh --check
 	scripts/claim-target-dir.sh
-	program="$$($(ROCKS) scripts/dist.sh $(if $(REHEARSE),,--as-linked) bin raftsman)" \
+	program="$$(scripts/with-libraries.sh scripts/dist.sh $(if $(REHEARSE),,--as-linked) bin raftsman)" \
 		&& packaging/install.sh "$$program" "$(DESTDIR)$(PREFIX)"
 
 package: $(if $(RELEASE),build,setup) ## a Debian package and an archive of the fastest binary (RELEASE=1: of the one that `make build` builds)

@@ -4,6 +4,7 @@
 #
 # Prints the library to be given to cargo as JEMALLOC_OVERRIDE as the only line on its standard output; everything else goes to
 # standard error. It is named by the locked version of jemalloc's package and by the C compiler.
+# With --path it only prints the path and builds nothing.
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -58,6 +59,7 @@ TOML
     say "done: $library"
 }
 
+[ "${1:-}" != --path ] || { echo "$library"; exit 0; }
 work_alone_in "$cache/jemalloc"
 if [ ! -s "$library" ]; then
     # What a killed run left.

@@ -4,7 +4,7 @@
 # Prints the directory to be given to cargo as ROCKSDB_LIB_DIR (with ROCKSDB_STATIC=1) as the only line on its standard
 # output; everything else goes to standard error. The archive is named by what it depends on: the locked version of
 # librocksdb-sys, its features, the recipe and the C++ compiler. It is built into a temporary place and renamed, so an interrupted run
-# leaves nothing that looks complete.
+# leaves nothing that looks complete. With --path it only prints the directory and builds nothing.
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -147,6 +147,7 @@ build() {
     say "done: $archive"
 }
 
+[ "${1:-}" != --path ] || { echo "$dir"; exit 0; }
 work_alone_in "$cache"
 if [ ! -s "$archive" ]; then
     # What a killed run left.

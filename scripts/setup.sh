@@ -1,7 +1,9 @@
 #!/bin/sh
 # Makes this machine able to build Raftsman: a C++ compiler, make, libclang (for RocksDB's bindings), cargo, and the static
-# libraries of RocksDB and jemalloc in the cache. Does nothing where all of it is there, so everything may call it. With --check it installs nothing and
-# says what is missing.
+# libraries of RocksDB and jemalloc in the cache. Does nothing where all of it is there, so everything may call it.
+#
+# With --no-libraries it leaves RocksDB and jemalloc to with-libraries.sh. --check does the same, and reports missing packages
+# instead of installing them.
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -98,5 +100,6 @@ check_rust() {
 
 install_packages
 check_rust
+case ${1:-} in --check | --no-libraries) exit 0 ;; esac
 "$root/scripts/rocksdb-cache.sh"
 "$root/scripts/jemalloc-cache.sh"
