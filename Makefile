@@ -51,6 +51,7 @@ setup: claim ## installs the system packages that are missing and builds RocksDB
 build: claim ## builds the raftsman binary
 	scripts/setup.sh --no-libraries
 	scripts/with-libraries.sh cargo build --release --features server
+	scripts/write-cargo-config.sh
 
 # It says what is missing before it builds, and changes nothing but PREFIX and the cache.
 install: ## builds the fastest binary and puts it into PREFIX=/usr/local (REHEARSE=1: lays it out by a cluster that it starts)

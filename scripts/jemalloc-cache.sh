@@ -51,8 +51,10 @@ edition = "2021"
 [dependencies]
 tikv-jemalloc-sys = "=${version%%+*}"
 TOML
-    (cd "$scratch" && env -u JEMALLOC_OVERRIDE -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS PATH="$scratch/bin:$PATH" \
-        CARGO_TARGET_DIR="$scratch/target" cargo build --quiet --release >&2) || fail "jemalloc could not be built; the reason is above"
+    # Cargo runs in /, because the checkout's .cargo/config.toml would apply to a cache inside the checkout.
+    (cd / && env -u JEMALLOC_OVERRIDE -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS PATH="$scratch/bin:$PATH" \
+        CARGO_TARGET_DIR="$scratch/target" cargo build --quiet --release --manifest-path "$scratch/Cargo.toml" >&2) \
+        || fail "jemalloc could not be built; the reason is above"
     [ -s "$scratch/libjemalloc_pic.a" ] || fail "jemalloc's package made no library"
     mkdir -p "$dir"
     mv "$scratch/libjemalloc_pic.a" "$library"

@@ -92,9 +92,10 @@ RUST
 ask_package() {
     write_package "$scratch"
     # The cache must not feed on itself, and flags of the caller must not get into the name's promise.
-    (cd "$scratch" && env -u ROCKSDB_LIB_DIR -u ROCKSDB_STATIC -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS \
+    # Cargo runs in /, because the checkout's .cargo/config.toml would apply to a cache inside the checkout.
+    (cd / && env -u ROCKSDB_LIB_DIR -u ROCKSDB_STATIC -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS \
         ROCKSDB_CXX="$cxx" ROCKSDB_NOTES="$scratch" CC="$root/scripts/rocksdb-cxx.sh" CXX="$root/scripts/rocksdb-cxx.sh" \
-        CARGO_TARGET_DIR="$scratch/target" cargo build --quiet --release --package librocksdb-sys >&2) \
+        CARGO_TARGET_DIR="$scratch/target" cargo build --quiet --release --manifest-path "$scratch/Cargo.toml" --package librocksdb-sys >&2) \
         || fail "RocksDB's package could not be asked how it is built; the reason is above"
     [ -s "$scratch/sources" ] || fail "RocksDB's package compiled nothing"
 }

@@ -101,5 +101,5 @@ check_rust() {
 install_packages
 check_rust
 case ${1:-} in --check | --no-libraries) exit 0 ;; esac
-"$root/scripts/rocksdb-cache.sh"
-"$root/scripts/jemalloc-cache.sh"
+# This builds both libraries if they are not cached.
+"$root/scripts/write-cargo-config.sh"
