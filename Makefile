@@ -15,8 +15,7 @@ ROCKS := ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR="$${ROCKSDB_LIB_DIR:-$$(scripts/rocksd
 FOR_TESTS := $(ROCKS) scripts/cargo-for-tests.sh
 TESTED := $(CARGO_TARGET_DIR)/tests/release
 BENCH := cargo bench --profile dist
-# Builds and runs it laid out like what `make install` installs.
-END_TO_END = program="$$($(ROCKS) scripts/dist.sh bench end_to_end)" && "$$program"
+END_TO_END := program="$$($(ROCKS) scripts/dist.sh bench end_to_end)" && "$$program"
 SEPARATE_CRATES := proto/generator benches/peers
 GENERATOR := cargo run --quiet --locked --manifest-path proto/generator/Cargo.toml --
 PREFIX ?= /usr/local
@@ -54,11 +53,11 @@ build: claim ## builds the raftsman binary
 	scripts/write-cargo-config.sh
 
 # It says what is missing before it builds, and changes nothing but PREFIX and the cache.
-install: ## builds the fastest binary and puts it into PREFIX=/usr/local (REHEARSE=1: lays it out by a cluster that it starts)
+install: ## builds the fastest binary and puts it into PREFIX=/usr/local
 	packaging/install.sh --check "$(DESTDIR)$(PREFIX)"
 	scripts/setup.sh --check
 	scripts/claim-target-dir.sh
-	program="$$(scripts/with-libraries.sh scripts/dist.sh $(if $(REHEARSE),,--as-linked) bin raftsman)" \
+	program="$$(scripts/with-libraries.sh scripts/dist.sh bin raftsman)" \
 		&& packaging/install.sh "$$program" "$(DESTDIR)$(PREFIX)"
 
 package: $(if $(RELEASE),build,setup) ## a Debian package and an archive of the fastest binary (RELEASE=1: of the one that `make build` builds)
