@@ -1,15 +1,15 @@
-# The verbs of this repository; `make` alone lists them. Each is a few plain commands that can be typed by hand.
+# Raftsman's build and test commands. Run `make` to list them. Each target is a few plain commands that also work in a shell.
 #
-# What is built lands outside the checkout, so that several checkouts share it. What runs a cluster is built in `release`, tests
-# on its dependencies, and what is installed and measured in `dist`, which takes longest to build and least to run.
+# Build output goes outside the checkout, so that several checkouts share it. Clusters run the `release` profile, and tests reuse
+# its dependencies. Installed binaries and benchmarks use `dist`, which is the slowest to build and the fastest to run.
 
 CACHE := $(HOME)/.cache/raftsman
 export CARGO_TARGET_DIR ?= $(CACHE)/target
-# Tools that `make lint` needs and no Rust toolchain has.
+# Tools that `make lint` needs and that the Rust toolchain does not include.
 export RAFTSMAN_TOOLS ?= $(CACHE)/tools
 
-# Links what `make setup` built, instead of compiling RocksDB and jemalloc in each target directory. They are asked for when a
-# command runs, since before `setup` there are none; ROCKSDB_LIB_DIR and JEMALLOC_OVERRIDE name others.
+# Links the libraries that `make setup` built, instead of compiling RocksDB and jemalloc in each target directory. The paths are
+# looked up when a command runs, because they do not exist before `setup`. ROCKSDB_LIB_DIR and JEMALLOC_OVERRIDE override them.
 ROCKS := ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR="$${ROCKSDB_LIB_DIR:-$$(scripts/rocksdb-cache.sh)}" \
 	JEMALLOC_OVERRIDE="$${JEMALLOC_OVERRIDE:-$$(scripts/jemalloc-cache.sh)}"
 FOR_TESTS := $(ROCKS) scripts/cargo-for-tests.sh
@@ -21,9 +21,9 @@ GENERATOR := cargo run --quiet --locked --manifest-path proto/generator/Cargo.to
 PREFIX ?= /usr/local
 RAFTSMAN := "$(CARGO_TARGET_DIR)/release/raftsman"
 SIMULATION := "$(CARGO_TARGET_DIR)-simulation/release/raftsman-simulation"
-# What has planted bugs and failpoints lies apart from what is shipped.
-HURT = $(CARGO_TARGET_DIR)/hurt
-# What a commit's runs draw from; each commit has its own.
+# Binaries with planted bugs and failpoints are stored apart from the shipped ones.
+FAULT_BINARIES = $(CARGO_TARGET_DIR)/hurt
+# The seed of randomized runs. By default it is derived from the commit.
 SEED ?= $(shell printf '%d' "0x$$(git rev-parse --short=6 HEAD 2>/dev/null || echo 1)")
 
 # The commit that the binary reports. Only src/main.rs reads it, so a new commit does not recompile the library.
@@ -31,82 +31,45 @@ ifndef RAFTSMAN_COMMIT
 export RAFTSMAN_COMMIT := $(shell git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev/null)
 endif
 
-# Each cargo finds out itself how many jobs it may have.
+# Let each cargo choose its own number of parallel jobs.
 unexport MAKEFLAGS
 
-.PHONY: help claim setup build install package test-package test-git dev demo test test-upgrade test-damage test-console test-monitoring test-containers test-sdk lint proto fix bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long long jepsen jepsen-long planted failpoints fuzz fuzz-http simulation simulation-binary soak hurt
+.PHONY: help
+.PHONY: dev demo build test lint fix install setup
+.PHONY: proto package
+.PHONY: test-console test-sdk test-upgrade test-package test-containers test-monitoring test-git long
+.PHONY: jepsen jepsen-long simulation test-damage failpoints planted soak fuzz fuzz-http
+.PHONY: bench bench-e2e bench-aged bench-failover bench-scale bench-peers bench-long
+.PHONY: claim fault-binaries simulation-binary hurt
 .DEFAULT_GOAL := help
 
-help: ## lists the verbs
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# Prints each "##@" heading and each target with a "##" description, in the order of this file.
+help:
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s:\n", gap, substr($$0, 5); gap = "\n" } \
+		/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-claim:
-	@scripts/claim-target-dir.sh
+##@ Main targets
 
-setup: claim ## installs the system packages that are missing and builds RocksDB once
-	scripts/setup.sh
+dev: build ## run a cluster in one process with a sample job, until Ctrl-C (ONCE=1: exit after the job)
+	$(RAFTSMAN) dev $(if $(ONCE),--once,--demo)
+
+demo: build ## run three JobTrackers and two TaskTrackers, kill leaders, and verify every run
+	$(ROCKS) cargo run --release --features server --example demo
 
 # It does not depend on `setup`, so that a first build compiles RocksDB, jemalloc and the Rust dependencies at the same time.
-build: claim ## builds the raftsman binary
+build: claim ## build the raftsman binary
 	scripts/setup.sh --no-libraries
 	scripts/with-libraries.sh cargo build --release --features server
 	scripts/write-cargo-config.sh
 
-# It says what is missing before it builds, and changes nothing but PREFIX and the cache.
-install: ## builds the fastest binary and puts it into PREFIX=/usr/local
-	packaging/install.sh --check "$(DESTDIR)$(PREFIX)"
-	scripts/setup.sh --check
-	scripts/claim-target-dir.sh
-	program="$$(scripts/with-libraries.sh scripts/dist.sh bin raftsman)" \
-		&& packaging/install.sh "$$program" "$(DESTDIR)$(PREFIX)"
-
-package: $(if $(RELEASE),build,setup) ## a Debian package and an archive of the fastest binary (RELEASE=1: of the one that `make build` builds)
-	program=$(if $(RELEASE),$(RAFTSMAN),"$$($(ROCKS) scripts/dist.sh bin raftsman)") \
-		&& $(if $(RELEASE),LEVEL=1) packaging/build.sh "$$program" "$(CARGO_TARGET_DIR)/package"
-
-test-package: package ## the package in a small Debian, and a cluster of three as the docs say, 3 minutes after the build; needs root (RELEASE=1)
-	packaging/test.sh "$(CARGO_TARGET_DIR)"/package/*.deb
-
-test-git: setup ## the SDK as a git dependency and `cargo install --git`, from this checkout's last commit: 5 minutes after `make test`
-	scripts/test-git-install.sh sdk
-	$(ROCKS) scripts/test-git-install.sh binary
-
-dev: build ## a cluster in one process that has run a job; Ctrl-C ends it (ONCE=1: ends by itself)
-	$(RAFTSMAN) dev $(if $(ONCE),--once,--demo)
-
-demo: build ## three JobTrackers and two TaskTrackers, real work, killed leaders, and a check of every run
-	$(ROCKS) cargo run --release --features server --example demo
-
-# One build of everything.
-test: setup ## all tests that need no other machine, no root and no faults of the kernel: 9 minutes after the build (ONLY=a part of their names)
+# One cargo command, so that all tests share one build.
+test: setup ## run the tests that need no root or other machines; 9 min after the build (ONLY=part of a test name)
 	$(FOR_TESTS) test -p raftsman -p jepsen-style-tests --features raftsman/server $(ONLY)
 	for check in $(if $(ONLY),,check.sh cli-user.sh); do tests/released/e74a56c/$$check "$(TESTED)/raftsman" || exit 1; done
 
-# It names the packages of `make test` and one test, whose dependencies change the features of others: so nothing is built twice.
-test-upgrade: build ## checks compatibility with the releases: data, SDKs, protocol, rolling upgrades; 4 minutes, needs root (PARTS="fixtures rust")
-	scripts/setup-faults.sh
-	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
-	tests/released/test-upgrade.sh $(RAFTSMAN) "$(TESTED)/jst" $(PARTS)
-
-test-damage: $(if $(BINARY),,build) ## a damaged file, a lagging node and a leader restart, a few seconds a run (RUNS=200, JOBS=4, FROM=0, BINARY=)
-	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
-	"$(TESTED)/jst" damage --runs $(or $(RUNS),200) --jobs $(or $(JOBS),4) --seed $(or $(FROM),0) --binary $(or $(BINARY),$(RAFTSMAN))
-
-test-console: $(if $(BINARY),,build) ## the console in a real browser, at most eight minutes after the build (BINARY=, PARTS="stories pages")
-	scripts/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
-
-test-monitoring: $(if $(BINARY),,build) ## alert rules and dashboard with a real Prometheus, one minute after the build (BINARY=)
-	scripts/test-monitoring.sh $(or $(BINARY),$(RAFTSMAN))
-
-test-containers: $(if $(BINARY),,build) ## Dockerfile, compose file and Helm chart with their tools, two minutes after the build (BINARY=)
-	scripts/test-containers.sh $(or $(BINARY),$(RAFTSMAN))
-
-test-sdk: $(if $(BINARY),,build) ## all SDKs by the same stories, on a real cluster, as packages: five minutes after the build (BINARY=, SDK="go rust")
-	$(ROCKS) scripts/test-sdk.sh $(or $(BINARY),$(RAFTSMAN)) $(SDK)
-
-# All features at once: what fewer leave out is compiled by the other verbs.
+# Lint with all features at once. Other targets compile the smaller feature sets.
 EVERYTHING := $(foreach feature,server failpoints planted-bugs simulation fuzzing,--features raftsman/$(feature))
-lint: setup ## formatting, lints, the floors, dependencies, the protocol
+lint: setup ## check formatting, lints, generated code, dependencies, the protocol, scripts and SDKs
 	cargo fmt --all --check
 	for crate in $(SEPARATE_CRATES); do cargo fmt --check --manifest-path $$crate/Cargo.toml || exit 1; done
 	$(GENERATOR) --check
@@ -117,97 +80,157 @@ lint: setup ## formatting, lints, the floors, dependencies, the protocol
 	scripts/lint-console.sh
 	scripts/lint-sdk.sh
 
-proto: claim ## regenerates the Rust code from the protos
-	$(GENERATOR)
-
-fix: setup proto ## formats, applies what clippy can, and rewrites generated files and snapshots
+fix: setup proto ## format, apply clippy's fixes, and update generated code and snapshots
 	$(FOR_TESTS) clippy --fix --allow-dirty --allow-staged --features server --all-targets
 	cargo fmt
 	for crate in $(SEPARATE_CRATES); do cargo fmt --manifest-path $$crate/Cargo.toml || exit 1; done
 	UPDATE_EXPECT=1 cargo test --no-default-features --features machine
 	UPDATE_EXPECT=1 $(FOR_TESTS) test --features server
 
-bench: setup ## the benchmarks; benches/README.md says what they mean
+# It checks the prerequisites before it builds, and writes only to PREFIX and the cache.
+install: ## build the fully optimised binary and install it (PREFIX=/usr/local)
+	packaging/install.sh --check "$(DESTDIR)$(PREFIX)"
+	scripts/setup.sh --check
+	scripts/claim-target-dir.sh
+	program="$$(scripts/with-libraries.sh scripts/dist.sh bin raftsman)" \
+		&& packaging/install.sh "$$program" "$(DESTDIR)$(PREFIX)"
+
+setup: claim ## install missing system packages, build RocksDB and jemalloc once, and configure plain cargo
+	scripts/setup.sh
+
+##@ Code generation and packaging
+
+proto: claim ## regenerate the Rust code from the protos
+	$(GENERATOR)
+
+package: $(if $(RELEASE),build,setup) ## build a Debian package and an archive (RELEASE=1: from the binary of `make build`)
+	program=$(if $(RELEASE),$(RAFTSMAN),"$$($(ROCKS) scripts/dist.sh bin raftsman)") \
+		&& $(if $(RELEASE),LEVEL=1) packaging/build.sh "$$program" "$(CARGO_TARGET_DIR)/package"
+
+##@ More tests (times exclude the build)
+
+test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 8 min (BINARY=, PARTS="stories pages")
+	scripts/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
+
+test-sdk: $(if $(BINARY),,build) ## run the conformance tests on every packaged SDK; 5 min (BINARY=, SDK="go rust")
+	$(ROCKS) scripts/test-sdk.sh $(or $(BINARY),$(RAFTSMAN)) $(SDK)
+
+# It selects the packages of `make test` and one test, so that cargo resolves the same features and compiles nothing twice.
+test-upgrade: build ## check data, SDKs, protocol and rolling upgrades against the releases; 4 min, needs root (PARTS="fixtures rust")
+	scripts/setup-faults.sh
+	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
+	tests/released/test-upgrade.sh $(RAFTSMAN) "$(TESTED)/jst" $(PARTS)
+
+test-package: package ## install the package in a minimal Debian and start three nodes; 3 min, needs root (RELEASE=1)
+	packaging/test.sh "$(CARGO_TARGET_DIR)"/package/*.deb
+
+test-containers: $(if $(BINARY),,build) ## check the Dockerfile, compose files and Helm chart; 2 min (BINARY=)
+	scripts/test-containers.sh $(or $(BINARY),$(RAFTSMAN))
+
+test-monitoring: $(if $(BINARY),,build) ## check the alert rules and dashboard against Prometheus; 1 min (BINARY=)
+	scripts/test-monitoring.sh $(or $(BINARY),$(RAFTSMAN))
+
+test-git: setup ## use the last commit as a git dependency and with `cargo install --git`; 5 min after `make test`
+	scripts/test-git-install.sh sdk
+	$(ROCKS) scripts/test-git-install.sh binary
+
+long: setup ## run the randomized and crash tests for much longer than `make test` (SEEDS=, CYCLES=)
+	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) cargo test --release --no-default-features --features machine --lib sim -- --nocapture
+	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) cargo test --release --no-default-features --features machine -- --skip sim::
+	CYCLES=$(or $(CYCLES),200) $(ROCKS) cargo test --release --features server sigkill
+
+##@ Fault injection and fuzzing
+
+# The simulation uses the same seeds for every commit, so a failure is caused by the commit. `make simulation FROM=` tries new
+# seeds. SEED selects the real cluster runs, failpoints and planted bugs.
+SIMULATION_SECONDS := 90
+CLUSTER_SECONDS := 270
+jepsen: fault-binaries simulation-binary ## run the simulation, real clusters under faults, failpoints and planted bugs; 8 min, needs root (SEED=)
+	scripts/setup-faults.sh
+	cargo test --no-default-features --features machine,planted-bugs --lib sim::planted
+	@echo "seed $(SEED)"
+	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
+	$(FAULT_BINARIES)/jst ci --seconds $(CLUSTER_SECONDS) --seed $(SEED) --binary $(RAFTSMAN) --hurt-binary $(FAULT_BINARIES)/raftsman
+
+jepsen-long: SIMULATION_SECONDS := 600
+jepsen-long: CLUSTER_SECONDS := 1200
+jepsen-long: jepsen ## run `make jepsen` with more seeds and workloads; 30 min, needs root (SEED=)
+
+simulation: simulation-binary ## simulate whole clusters on virtual time, each seed twice (FROM=, TO= or SECONDS=)
+	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --twice --minimise \
+		$(if $(SECONDS),--seconds $(SECONDS) --from $(or $(FROM),0) --at-least 40,--seeds $(or $(FROM),0)..$(or $(TO),100))
+
+test-damage: $(if $(BINARY),,build) ## combine a corrupt file, a lagging node and a leader restart; seconds per run (RUNS=200, JOBS=4, FROM=0, BINARY=)
+	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
+	"$(TESTED)/jst" damage --runs $(or $(RUNS),200) --jobs $(or $(JOBS),4) --seed $(or $(FROM),0) --binary $(or $(BINARY),$(RAFTSMAN))
+
+failpoints: fault-binaries ## panic at every failpoint and check that the cluster recovers; needs root
+	scripts/setup-faults.sh
+	$(FAULT_BINARIES)/jst failpoints --binary $(FAULT_BINARIES)/raftsman
+
+planted: SIMULATION_FEATURES := simulation,planted-bugs
+planted: fault-binaries simulation-binary ## enable each planted bug and check that it is detected; needs root
+	scripts/setup-faults.sh
+	cp $(SIMULATION) $(FAULT_BINARIES)
+	cargo test --features planted-bugs --lib fail_store::planted
+	$(FAULT_BINARIES)/jst planted --binary $(FAULT_BINARIES)/raftsman --simulation $(FAULT_BINARIES)/raftsman-simulation $(if $(SOUND),--sound)
+
+soak: build ## run real clusters under faults repeatedly and record the result in runs/soaks.md; needs root (HOURS=)
+	cargo run --release -p jepsen-style-tests -- soak --hours $(or $(HOURS),1) --commit $$(git rev-parse --short HEAD)
+
+fuzz: setup ## fuzz every parser of untrusted input, guided by coverage (SECONDS= per target, TARGETS=)
+	$(ROCKS) scripts/fuzz.sh $(or $(SECONDS),15) $(TARGETS)
+
+fuzz-http: build ## fuzz the HTTP API from its OpenAPI document; 3 min (SECONDS=, SEED=)
+	scripts/fuzz-http.sh $(RAFTSMAN) $(SECONDS)
+
+##@ Benchmarks (see benches/README.md)
+
+bench: setup ## run the standard benchmarks
 	$(BENCH) --no-default-features --features machine --bench apply
 	$(ROCKS) $(BENCH) --features server --bench parts
 	$(END_TO_END)
 	$(ROCKS) $(BENCH) --features server --bench failover
 	$(BENCH) --bench floor
 
-bench-e2e: setup ## a job's whole way: throughput, latency, processor time a job (ARGS="--seconds 10")
+bench-e2e: setup ## measure end-to-end throughput, latency and CPU time per job (ARGS="--seconds 10")
 	$(END_TO_END) $(ARGS)
 
-bench-aged: setup ## what lasts, and what jobs wait for, once as many runs are forgotten as end: 5 minutes (ARGS="--rounds 60 --percent 100")
+bench-aged: setup ## measure sustained throughput and latency during retention cleanup; 5 min (ARGS="--rounds 60 --percent 100")
 	$(ROCKS) $(BENCH) --features server --bench aged -- $(ARGS)
 
-bench-failover: setup ## the silence around 50 killed, 20 frozen and 50 stopped leaders (ARGS=)
+bench-failover: setup ## measure the downtime after 50 killed, 20 frozen and 50 stopped leaders (ARGS=)
 	$(ROCKS) $(BENCH) --features server --bench failover -- $(ARGS)
 
-bench-scale: setup ## a million waiting runs and crons, 100,000 due at once (ARGS="--waiting 10000000")
+bench-scale: setup ## measure a million waiting runs and cron jobs, with 100,000 due at once (ARGS="--waiting 10000000")
 	$(ROCKS) $(BENCH) --features server --bench scale -- $(ARGS)
 
-bench-peers: setup ## the same work on RabbitMQ, NATS, etcd, PostgreSQL and BullMQ, by turns (ARGS="--only raftsman,rabbitmq")
+bench-peers: setup ## run the same workload on RabbitMQ, NATS, etcd, PostgreSQL and BullMQ, interleaved (ARGS="--only raftsman,rabbitmq")
 	scripts/setup-peers.sh
 	$(ROCKS) cargo run --release --locked --manifest-path benches/peers/Cargo.toml -- $(ARGS)
 
-bench-long: setup ## millions of jobs; 10,000 TaskTrackers; half an hour with a leader killed every minute
+bench-long: setup ## run millions of jobs, 10,000 TaskTrackers, and 30 min with a leader killed every minute
 	$(ROCKS) $(BENCH) --features server --bench scale
 	$(ROCKS) $(BENCH) --features server --bench sessions
 	$(ROCKS) $(BENCH) --features server --bench steady
 
-long: setup ## the random tests and the crash tests, much longer than in `make test` (SEEDS=, CYCLES=)
-	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) cargo test --release --no-default-features --features machine --lib sim -- --nocapture
-	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) cargo test --release --no-default-features --features machine -- --skip sim::
-	CYCLES=$(or $(CYCLES),200) $(ROCKS) cargo test --release --features server sigkill
+# Internal targets, which `make help` does not list.
 
-# In the profile that builds fastest: it is there to fail.
-hurt: build
+claim:
+	@scripts/claim-target-dir.sh
+
+# Builds raftsman and jst with planted bugs and failpoints. Their speed does not matter, so they use the test profile.
+fault-binaries: build
 	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --bins \
 		--features raftsman/server,raftsman/planted-bugs,raftsman/failpoints,jepsen-style-tests/planted-bugs,jepsen-style-tests/failpoints
-	mkdir -p $(HURT)
-	cp $(TESTED)/raftsman $(TESTED)/jst $(HURT)
+	mkdir -p $(FAULT_BINARIES)
+	cp $(TESTED)/raftsman $(TESTED)/jst $(FAULT_BINARIES)
 
-# The simulated worlds are the same for each commit, so that one that breaks is the commit's doing; `make simulation FROM=` looks for
-# new ones. The real clusters, failpoints and planted bugs are drawn from SEED.
-SIMULATION_SECONDS := 90
-CLUSTER_SECONDS := 270
-jepsen-long: SIMULATION_SECONDS := 600
-jepsen-long: CLUSTER_SECONDS := 1200
-jepsen-long: jepsen ## the same with more worlds and workloads: half an hour (SEED=)
-
-jepsen: hurt simulation-binary ## simulation, real clusters under faults, failpoints and planted bugs: 8 minutes; needs root (SEED=)
-	scripts/setup-faults.sh
-	cargo test --no-default-features --features machine,planted-bugs --lib sim::planted
-	@echo "seed $(SEED)"
-	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
-	$(HURT)/jst ci --seconds $(CLUSTER_SECONDS) --seed $(SEED) --binary $(RAFTSMAN) --hurt-binary $(HURT)/raftsman
-
-planted: SIMULATION_FEATURES := simulation,planted-bugs
-planted: hurt simulation-binary ## plants each bug and looks whether its checker sees it; needs root
-	scripts/setup-faults.sh
-	cp $(SIMULATION) $(HURT)
-	cargo test --features planted-bugs --lib fail_store::planted
-	$(HURT)/jst planted --binary $(HURT)/raftsman --simulation $(HURT)/raftsman-simulation $(if $(SOUND),--sound)
-
-failpoints: hurt ## panics at every failpoint, and judges what the cluster made of it; needs root
-	scripts/setup-faults.sh
-	$(HURT)/jst failpoints --binary $(HURT)/raftsman
-
-fuzz: setup ## everything that reads bytes of strangers, guided by coverage, so long each (SECONDS=, TARGETS=)
-	$(ROCKS) scripts/fuzz.sh $(or $(SECONDS),15) $(TARGETS)
-
-fuzz-http: build ## three minutes of made-up requests at the HTTP API, by its OpenAPI document (SECONDS=, SEED=)
-	scripts/fuzz-http.sh $(RAFTSMAN) $(SECONDS)
-
-# A target directory of its own: its flags would compile everything anew in the other one.
+# It has its own target directory, because its RUSTFLAGS would invalidate everything in the shared one.
 SIMULATION_FEATURES := simulation
 simulation-binary: claim
 	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)-simulation RUSTFLAGS="--cfg tokio_unstable" \
 		cargo build --release --no-default-features --features $(SIMULATION_FEATURES) --bin raftsman-simulation
 
-simulation: simulation-binary ## whole clusters on virtual time, each seed twice (FROM=, TO= or SECONDS=); docs/decisions/simulation.md
-	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --twice --minimise \
-		$(if $(SECONDS),--seconds $(SECONDS) --from $(or $(FROM),0) --at-least 40,--seeds $(or $(FROM),0)..$(or $(TO),100))
-
-soak: build ## real clusters under faults, one run after another, and a row in runs/soaks.md (HOURS=); needs root
-	cargo run --release -p jepsen-style-tests -- soak --hours $(or $(HOURS),1) --commit $$(git rev-parse --short HEAD)
+# The former name of `fault-binaries`.
+hurt: fault-binaries
