@@ -2,7 +2,8 @@
 # Runs a cargo command against the cached RocksDB and jemalloc: `with-libraries.sh cargo build --features server`.
 #
 # A library that is not cached yet is built while the command runs, and wait-for-library.sh holds back only the crate that links
-# it. The first failure or signal stops everything. ROCKSDB_LIB_DIR and JEMALLOC_OVERRIDE select other libraries.
+# it. A signal or a failed library build stops everything at once. After a compile error, cargo prints it at once but exits only
+# when a crate that is already waiting has its library. ROCKSDB_LIB_DIR and JEMALLOC_OVERRIDE select other libraries.
 set -euo pipefail
 
 here=$(cd "$(dirname "$0")" && pwd)
