@@ -4,6 +4,7 @@
 #
 # Prints the library to be given to cargo as JEMALLOC_OVERRIDE as the only line on its standard output; everything else goes to
 # standard error. It is named by the locked version of jemalloc's package and by the C compiler.
+# With --path it only prints the path and builds nothing.
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -50,14 +51,17 @@ edition = "2021"
 [dependencies]
 tikv-jemalloc-sys = "=${version%%+*}"
 TOML
-    (cd "$scratch" && env -u JEMALLOC_OVERRIDE -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS PATH="$scratch/bin:$PATH" \
-        CARGO_TARGET_DIR="$scratch/target" cargo build --quiet --release >&2) || fail "jemalloc could not be built; the reason is above"
+    # Cargo runs in /, because the checkout's .cargo/config.toml would apply to a cache inside the checkout.
+    (cd / && env -u JEMALLOC_OVERRIDE -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS PATH="$scratch/bin:$PATH" \
+        CARGO_TARGET_DIR="$scratch/target" cargo build --quiet --release --manifest-path "$scratch/Cargo.toml" >&2) \
+        || fail "jemalloc could not be built; the reason is above"
     [ -s "$scratch/libjemalloc_pic.a" ] || fail "jemalloc's package made no library"
     mkdir -p "$dir"
     mv "$scratch/libjemalloc_pic.a" "$library"
     say "done: $library"
 }
 
+[ "${1:-}" != --path ] || { echo "$library"; exit 0; }
 work_alone_in "$cache/jemalloc"
 if [ ! -s "$library" ]; then
     # What a killed run left.

@@ -4,7 +4,7 @@
 # Prints the directory to be given to cargo as ROCKSDB_LIB_DIR (with ROCKSDB_STATIC=1) as the only line on its standard
 # output; everything else goes to standard error. The archive is named by what it depends on: the locked version of
 # librocksdb-sys, its features, the recipe and the C++ compiler. It is built into a temporary place and renamed, so an interrupted run
-# leaves nothing that looks complete.
+# leaves nothing that looks complete. With --path it only prints the directory and builds nothing.
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -22,9 +22,9 @@ features=lz4
 parts=3
 # What nothing calls while jobs run, or nothing at all: it is compiled in half of the time, without optimisation. First whole
 # directories, then single files by how their names begin.
-seldom='^rocksdb/((db/blob|options|table/(adaptive|cuckoo|plain)|test_util|tools|trace_replay|utilities)/'\
+seldom='^rocksdb/((options|table/(adaptive|cuckoo|plain)|test_util|tools|trace_replay|utilities)/'\
 '|cache/(compressed|secondary|tiered)'\
-'|db/(convenience|db_filesnapshot|db_info|experimental|external_sst|forward|import|internal_stats|repair|transaction_log|wal_manager)'\
+'|db/(convenience|db_filesnapshot|db_info|experimental|forward|import|internal_stats|repair|transaction_log|wal_manager)'\
 '|db/compaction/(compaction_picker_(fifo|universal)|compaction_service)'\
 '|db/db_impl/(compacted|db_impl_(debug|experimental|follower|open|readonly|secondary))'\
 '|env/(env_chroot|env_encryption|file_system_tracer|fs_on_demand|fs_remap|mock_env)'\
@@ -34,7 +34,7 @@ seldom='^rocksdb/((db/blob|options|table/(adaptive|cuckoo|plain)|test_util|tools
 '|util/(auto_tune|io_dispatcher|ribbon))'
 checksum=rocksdb/util/crc32c.cc
 # It grows when this script makes another library of the same sources.
-recipe=2
+recipe=3
 dir=$cache/$version-$features-$recipe-$compiler
 archive=$dir/librocksdb.a
 
@@ -92,9 +92,10 @@ RUST
 ask_package() {
     write_package "$scratch"
     # The cache must not feed on itself, and flags of the caller must not get into the name's promise.
-    (cd "$scratch" && env -u ROCKSDB_LIB_DIR -u ROCKSDB_STATIC -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS \
+    # Cargo runs in /, because the checkout's .cargo/config.toml would apply to a cache inside the checkout.
+    (cd / && env -u ROCKSDB_LIB_DIR -u ROCKSDB_STATIC -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS \
         ROCKSDB_CXX="$cxx" ROCKSDB_NOTES="$scratch" CC="$root/scripts/rocksdb-cxx.sh" CXX="$root/scripts/rocksdb-cxx.sh" \
-        CARGO_TARGET_DIR="$scratch/target" cargo build --quiet --release --package librocksdb-sys >&2) \
+        CARGO_TARGET_DIR="$scratch/target" cargo build --quiet --release --manifest-path "$scratch/Cargo.toml" --package librocksdb-sys >&2) \
         || fail "RocksDB's package could not be asked how it is built; the reason is above"
     [ -s "$scratch/sources" ] || fail "RocksDB's package compiled nothing"
 }
@@ -147,6 +148,7 @@ build() {
     say "done: $archive"
 }
 
+[ "${1:-}" != --path ] || { echo "$dir"; exit 0; }
 work_alone_in "$cache"
 if [ ! -s "$archive" ]; then
     # What a killed run left.
